@@ -84,7 +84,6 @@ impl Clock {
         self.rule = Some(Rule::new(now, trust, members));
     }
 
-    /// Takes a reading of the host's clocks.
     #[inline]
     pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
         let rule = self.rule.as_mut()?;
@@ -110,8 +109,8 @@ impl Clock {
     pub(crate) fn tick(&mut self, is_new: bool) -> Option<Due> {
         let rule = self.rule.as_ref()?;
         if is_new && self.exchanges.is_empty() {
-            self.unverified
-                .get_or_insert(Now { wall: time(rule.offset(), rule.steady), steady: rule.steady });
+            let wall = time(rule.offset(), rule.steady);
+            self.unverified.get_or_insert(Now { wall, steady: rule.steady });
         }
         Some(Due(rule.offset()))
     }
@@ -198,7 +197,9 @@ impl Clock {
         let rule = self.rule.as_mut()?;
         rule.decide();
         let decision = (time(rule.offset(), rule.steady), (rule.offset() - before).abs() > MAX_SKEW);
-        let error = rule.kept.map(|kept| saturated(rule.host - kept));
+        let error = rule.kept.map(|kept| rule.host - kept);
+        let error =
+            error.map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
         self.note_error(error);
         Some(decision).filter(|_| !self.is_unverified())
     }
@@ -234,9 +235,8 @@ impl Clock {
 
     /// Returns true if the host clock of a linked site is known to be wrong.
     pub(crate) fn is_wrong(&self, name: NodeName) -> bool {
-        let is_wrong =
-            |rule: &Rule| rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time));
-        self.rule.as_ref().is_some_and(is_wrong)
+        let Some(rule) = &self.rule else { return false };
+        rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time))
     }
 
     /// Returns true if a linked site may become a home: its clock was compared, and is right.
@@ -262,8 +262,4 @@ impl Clock {
 #[inline]
 fn time(offset: i128, steady: u64) -> u64 {
     u64::try_from((offset + i128::from(steady)).max(0)).unwrap_or(u64::MAX)
-}
-
-fn saturated(millis: i128) -> i64 {
-    i64::try_from(millis).unwrap_or(if millis < 0 { i64::MIN } else { i64::MAX })
 }

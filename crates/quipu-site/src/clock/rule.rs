@@ -111,7 +111,6 @@ impl Rule {
         step > MAX_DRIFT
     }
 
-    /// Chooses the site's time.
     pub(super) fn decide(&mut self) {
         // A clock near the limit would otherwise be used and ignored in turn.
         let limit = if self.kept.is_some() { MAX_SKEW / 2 } else { MAX_SKEW };

@@ -63,8 +63,7 @@ impl Cluster {
         let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), TestWal::default());
         self.hosts.push(Machine { site, format, lead, steady_lead: 0 });
         self.read(at);
-        self.link(at);
-        self.pass(2000);
+        self.link(at).pass(2000);
         assert!(!self.hosts[at].site.is_loading());
     }
 
@@ -78,11 +77,12 @@ impl Cluster {
         self.read(at);
     }
 
-    fn link(&mut self, at: usize) {
+    fn link(&mut self, at: usize) -> &mut Self {
         for other in (0..self.hosts.len()).filter(|other| *other != at) {
             let [here, there] = self.hosts.get_disjoint_mut([at, other]).unwrap();
             here.site.connect(&mut there.site);
         }
+        self
     }
 
     fn unlink(&mut self, at: usize) {
@@ -121,18 +121,19 @@ impl Cluster {
         }
     }
 
-    fn pass(&mut self, millis: u64) {
+    fn pass(&mut self, millis: u64) -> &mut Self {
         for _ in 0..millis.div_ceil(250) {
             self.now += 250;
             for at in 0..self.hosts.len() {
                 self.step(at, Input::Tick);
                 (0..self.hosts.len()).for_each(|other| self.step(at, Input::Room(name(other), 1 << 20)));
             }
-            while let Some((_, from, to, message)) = self.network.pop_front_if(|(time, ..)| *time <= self.now)
-            {
+            let now = self.now;
+            while let Some((_, from, to, message)) = self.network.pop_front_if(|(time, ..)| *time <= now) {
                 self.step(to, Input::Received(name(from), &message));
             }
         }
+        self
     }
 
     fn call(&mut self, at: usize, line: &str) -> Reply {
@@ -162,8 +163,7 @@ fn a_jump_is_ignored_before_any_heartbeat() {
         cluster.hosts[0].lead = lead;
         cluster.expect(0, &[0]);
         assert_eq!(cluster.call(0, "SET lock yours NX"), Reply::Null);
-        cluster.pass(3000);
-        cluster.expect(0, &[0]);
+        cluster.pass(3000).expect(0, &[0]);
         assert_eq!(cluster.has_warned, sites > 1);
         cluster.hosts[0].lead = 0;
         cluster.expect(0, &[]);
@@ -181,8 +181,7 @@ fn a_site_that_joins_takes_the_time_of_the_cluster() {
         assert!(cluster.hosts[0].site.store.latest_write() <= BEGIN + cluster.now);
         // It keeps that time without a link.
         cluster.unlink(1);
-        cluster.pass(5000);
-        cluster.expect(0, &[1]);
+        cluster.pass(5000).expect(0, &[1]);
         cluster.hosts[1].lead = 0;
         cluster.expect(0, &[]);
     }
@@ -195,8 +194,7 @@ fn a_founder_is_outvoted_or_corrected() {
         let mut cluster = Cluster::of(&[lead, 0]);
         cluster.expect(lead, &[1]);
         cluster.hosts[0].lead = 0;
-        cluster.pass(1000);
-        cluster.expect(0, &[]);
+        cluster.pass(1000).expect(0, &[]);
     }
 }
 
@@ -209,9 +207,7 @@ fn a_site_that_restarts_waits_for_another_clock() {
         cluster.restart(0, lead);
         cluster.pass(1000);
         assert!(cluster.hosts[0].site.is_clock_unverified() && !cluster.hosts[0].site.decides());
-        cluster.link(0);
-        cluster.pass(1000);
-        cluster.expect(0, &[0]);
+        cluster.link(0).pass(1000).expect(0, &[0]);
         assert!(matches!(cluster.call(0, "TTL k"), Reply::Integer(96..=98)));
     }
 }
@@ -221,11 +217,9 @@ fn a_site_whose_clock_seems_ahead_waits_for_a_slow_round_trip() {
     let mut cluster = Cluster::of(&[0, 0]);
     cluster.delay = 4000;
     cluster.restart(0, HOUR);
-    cluster.link(0);
-    cluster.pass(7000);
+    cluster.link(0).pass(7000);
     assert!(cluster.hosts[0].site.is_clock_unverified());
-    cluster.pass(3000);
-    cluster.expect(0, &[0]);
+    cluster.pass(3000).expect(0, &[0]);
 }
 
 #[test]
@@ -236,9 +230,7 @@ fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
     cluster.restart(0, HOUR);
     cluster.pass(LINK_TIMEOUT);
     assert!(!cluster.hosts[0].site.is_clock_unverified());
-    cluster.link(0);
-    cluster.pass(1000);
-    cluster.expect(0, &[0]);
+    cluster.link(0).pass(1000).expect(0, &[0]);
 }
 
 #[test]
@@ -249,9 +241,7 @@ fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
         cluster.pass(5000);
         assert_eq!(cluster.hosts[0].site.replica.clock.rule.as_ref().unwrap().trust, trust);
         cluster.hosts[1].site.replica.clock.rule.as_mut().unwrap().trust = Trust::Unconfirmed;
-        cluster.link(0);
-        cluster.pass(1000);
-        cluster.expect(0, &[0]);
+        cluster.link(0).pass(1000).expect(0, &[0]);
     }
 }
 
@@ -260,10 +250,8 @@ fn a_jump_of_all_clocks_counts_once_it_has_lasted() {
     for sites in [1, 2] {
         let mut cluster = Cluster::of(&vec![0; sites]);
         cluster.hosts.iter_mut().for_each(|host| host.lead = HOUR);
-        cluster.pass(JUMP_TIMEOUT - 1000);
-        cluster.expect(0, &[0, 1]);
-        cluster.pass(2000);
-        cluster.expect(HOUR, &[]);
+        cluster.pass(JUMP_TIMEOUT - 1000).expect(0, &[0, 1]);
+        cluster.pass(2000).expect(HOUR, &[]);
     }
 }
 
@@ -273,9 +261,7 @@ fn a_jump_of_most_clocks_or_of_an_isolated_one_never_counts() {
     (cluster.hosts[0].lead, cluster.hosts[1].lead) = (HOUR, HOUR);
     cluster.unlink(0);
     cluster.pass(JUMP_TIMEOUT + 1000);
-    cluster.link(0);
-    cluster.pass(1000);
-    cluster.expect(0, &[0, 1]);
+    cluster.link(0).pass(1000).expect(0, &[0, 1]);
 }
 
 #[test]
@@ -313,9 +299,7 @@ fn a_pause_or_a_slow_link_is_no_wrong_clock() {
         cluster.pass(20_000);
         cluster.now += 20_000;
         cluster.unlink(0);
-        cluster.link(0);
-        cluster.pass(35_000);
-        cluster.expect(0, &[]);
+        cluster.link(0).pass(35_000).expect(0, &[]);
         assert!(!cluster.has_warned && cluster.hosts.iter().all(|host| host.site.clock().faults == 0));
     }
 }
@@ -342,9 +326,8 @@ fn a_site_with_a_wrong_clock_does_not_become_the_home() {
     let mut cluster = Cluster::of(&[0, 0]);
     cluster.hosts[1].lead = HOUR;
     cluster.pass(250);
-    assert!(
-        matches!(cluster.call(0, "QUIPU.HOME * s1"), Reply::Error(error) if error.contains("clock of s1"))
-    );
+    let reply = cluster.call(0, "QUIPU.HOME * s1");
+    assert!(matches!(reply, Reply::Error(error) if error.contains("clock of s1")));
     let now = cluster.clocks(0);
     assert_eq!(cluster.hosts[0].site.hand_over(now), None);
     cluster.join(0, FORMAT);

@@ -3,13 +3,16 @@
 //! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it knows every earlier sale, and
 //! no other site has the same number. A file with the number also has its own [mark](File::mark). In a copied directory, or in one that
 //! a backup was written over, this mark is another one.
+//!
+//! The file `behind` says that other sites may have changes of this site that the directory lacks. It is empty, so it can be created
+//! on a full disk. It stays until the site has caught up, also across starts.
 
 use std::io;
 
-use super::{File, Files, mark_behind, read_from, replace_with};
+use super::{File, Files, read_all, replace_with};
 
-/// The name of the file.
 pub(super) const NAME: &str = "identity";
+const BEHIND: &str = "behind";
 
 /// The numbers of a directory.
 #[derive(Default)]
@@ -46,9 +49,24 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
     }
 }
 
+/// Returns true if the directory is marked as behind.
+pub fn is_behind(files: &impl Files) -> io::Result<bool> {
+    Ok(files.list()?.iter().any(|name| name == BEHIND))
+}
+
+/// Marks the directory as behind durably, or removes that mark.
+pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
+    match (is_behind(files)?, behind) {
+        (true, false) => files.remove(BEHIND),
+        (false, false) => Ok(()),
+        (true, true) => files.sync(),
+        (false, true) => files.create(BEHIND).and_then(|_| files.sync()),
+    }
+}
+
 /// Reads the numbers. Also returns true if the file is no copy.
 fn read(file: &impl File) -> io::Result<(Identity, bool)> {
-    let text = String::from_utf8_lossy(&read_from(file, 0)?).into_owned();
+    let text = String::from_utf8_lossy(&read_all(file)?).into_owned();
     let mut lines = text.lines();
     let is_same = lines.next() == Some(&file.mark()?.to_string());
     let mut numbers =

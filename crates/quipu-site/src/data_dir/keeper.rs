@@ -24,12 +24,8 @@ impl<F: Files> Keeper<F> {
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
         let lacks_snapshot =
             snapshot.is_none() && Manifest::read(&files).is_ok_and(|manifest| manifest.lacks_snapshot);
-        Self {
-            files,
-            manifest: Manifest { snapshot, lacks_snapshot, ..Manifest::default() },
-            snapshot: None,
-            error: None,
-        }
+        let manifest = Manifest { snapshot, lacks_snapshot, ..Manifest::default() };
+        Self { files, manifest, snapshot: None, error: None }
     }
 
     /// Notes that the WAL builds on content that is lost, until a snapshot is complete.
@@ -62,12 +58,8 @@ impl<F: Files> Keeper<F> {
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
         let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
-        let complete = || {
-            file.sync()?;
-            self.files.rename(UNFINISHED, &name)?;
-            self.files.sync()
-        };
-        if let Err(error) = complete() {
+        let renamed = file.sync().and_then(|()| self.files.rename(UNFINISHED, &name));
+        if let Err(error) = renamed.and_then(|()| self.files.sync()) {
             self.give_up(error);
             return None;
         }
@@ -100,9 +92,8 @@ impl<F: Files> Keeper<F> {
         replaced.retain(|name| manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED);
         if written.is_err() && has_list && !replaced.is_empty() {
             // Deleting files must be possible if the disk is full, and an old list would miss them.
-            self.files
-                .rename(Manifest::NAME, Manifest::OUTDATED)
-                .or_else(|_| self.files.remove(Manifest::NAME))?;
+            let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);
+            renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
             self.files.sync()?;
         }
         replaced.iter().try_for_each(|name| self.files.remove(name))?;

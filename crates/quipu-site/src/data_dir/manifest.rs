@@ -5,7 +5,7 @@ use std::io;
 
 use quipu_store::ordered;
 
-use super::{File, Files, read_from, replace};
+use super::{File, Files, read_all, replace};
 
 /// The first line of that file.
 const TITLE: &str = "quipu folder 1";
@@ -51,7 +51,7 @@ impl Manifest {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             file => file?,
         };
-        let text = String::from_utf8_lossy(&read_from(&file, 0)?).into_owned();
+        let text = String::from_utf8_lossy(&read_all(&file)?).into_owned();
         Self::parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
     }
 
@@ -76,15 +76,13 @@ impl Manifest {
         Some(manifest)
     }
 
-    /// Writes what must be there.
     pub(super) fn write(&self, files: &impl Files) -> io::Result<()> {
         let mut text = format!("{TITLE}\n");
         let snapshot = self.snapshot.iter().map(|snapshot| ("copy", snapshot));
         let segments = self.segments.iter().map(|segment| ("log", segment));
         let lacks_snapshot = self.lacks_snapshot.then_some(("lacks-copy", &0));
-        for (arg, position) in
-            snapshot.chain(segments).chain([("synced", &self.synced)]).chain(lacks_snapshot)
-        {
+        let rest = [("synced", &self.synced)].into_iter().chain(lacks_snapshot);
+        for (arg, position) in snapshot.chain(segments).chain(rest) {
             let _ = writeln!(text, "{arg} {position}");
         }
         replace(files, Self::NAME, (text + "end\n").as_bytes())
@@ -92,8 +90,7 @@ impl Manifest {
 
     /// True if newer files replace this one.
     pub(super) fn is_replaced(&self, name: &str) -> bool {
-        let is_before =
-            |kind, first: Option<u64>| position(name, kind) < first && position(name, kind).is_some();
+        let is_before = |kind, first| position(name, kind).is_some_and(|at| Some(at) < first);
         is_before("copy", self.snapshot) || is_before("log", self.segments.first().copied())
     }
 
@@ -110,15 +107,17 @@ impl Manifest {
 
     /// Returns the name of a file that must be there, but is not in `found`.
     pub(super) fn missing_in(&self, found: &Self, files: &impl Files) -> io::Result<Option<String>> {
-        if let Some(snapshot) =
-            self.snapshot.filter(|snapshot| found.snapshot.is_none_or(|found| found < *snapshot))
-        {
+        if let Some(snapshot) = self.snapshot.filter(|_| found.snapshot < self.snapshot) {
             return Ok(Some(file_name("copy", snapshot)));
         }
-        let mut missing =
-            self.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
-        let missing = missing.next().map(|segment| file_name("log", *segment));
+        let missing = self.missing_segments(found).next();
         Ok(if missing.is_some() && self.is_outdated(found, files)? { None } else { missing })
+    }
+
+    /// Returns the names of the files of the WAL that must be there, but are not in `found`.
+    pub(super) fn missing_segments(&self, found: &Self) -> impl Iterator<Item = String> {
+        let missing = self.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
+        missing.map(|segment| file_name("log", *segment))
     }
 
     /// True if the directory was used after this list was written. The release with format 4 writes no list, and deletes
@@ -128,10 +127,7 @@ impl Manifest {
         if found.snapshot != self.snapshot || newest > self.segments.last().copied() {
             return Ok(true);
         }
-        match newest.filter(|newest| *newest == self.synced) {
-            // The newest file was empty.
-            Some(newest) => Ok(files.open(&file_name("log", newest))?.read(0, &mut [0])? > 0),
-            None => Ok(false),
-        }
+        // The newest file was empty if it begins at the synced position.
+        Ok(newest == Some(self.synced) && files.open(&file_name("log", self.synced))?.read(0, &mut [0])? > 0)
     }
 }

@@ -17,13 +17,12 @@
 //!   like one that was written less.
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest (`manifest.rs`).
-//! `record.rs` encodes records. `identity.rs` and `behind.rs` recognize a restored directory. `backup.rs` copies one, and
+//! `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs` copies one, and
 //! `repair.rs` salvages a damaged one.
 //!
 //! Imports: `replica`, `settings`, `site`.
 
 mod backup;
-mod behind;
 mod identity;
 mod keeper;
 mod manifest;
@@ -35,8 +34,7 @@ mod writer;
 use std::io;
 
 pub use backup::backup;
-pub use behind::{is_behind, mark_behind};
-pub use identity::identify;
+pub use identity::{identify, is_behind, mark_behind};
 pub use keeper::Keeper;
 pub use manifest::{file_name, has_manifest};
 pub use open::{Found, OpenError, open, read_name, read_record, write_name};
@@ -97,19 +95,18 @@ fn distance(from: u64, to: u64) -> usize {
     usize::try_from(to - from).expect("the bytes fit into memory")
 }
 
-/// Reads a file from a position to its end.
-fn read_from(file: &impl File, mut at: u64) -> io::Result<Vec<u8>> {
+/// Reads a file to its end.
+fn read_all(file: &impl File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = 0;
     loop {
         bytes.resize(length + PART.max(length), 0);
-        let read = file.read(at, &mut bytes[length..])?;
+        let read = file.read(length as u64, &mut bytes[length..])?;
         if read == 0 {
             bytes.truncate(length);
             return Ok(bytes);
         }
         length += read;
-        at += read as u64;
     }
 }
 

@@ -7,7 +7,7 @@ use quipu_store::{FrameError, Store};
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
-use super::{File, Files, Tail, distance, read_from, replace};
+use super::{File, Files, Tail, distance, read_all, replace};
 use crate::replica::CausalBuffer;
 use crate::site::Opened;
 
@@ -82,15 +82,15 @@ impl Found {
         if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
             return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
         }
-        let ends = segments.iter().skip(1).map(|next| Some(*next)).chain([None]);
-        for (base, next) in segments.iter().copied().zip(ends) {
+        for (index, base) in segments.iter().copied().enumerate() {
+            let next = segments.get(index + 1).copied();
             if next.is_some_and(|next| next <= self.content.last_snapshot) {
                 continue;
             }
             let name = file_name("log", base);
             let bytes = files
                 .open(&name)
-                .and_then(|file| read_from(&file, 0))
+                .and_then(|file| read_all(&file))
                 .map_err(|error| OpenError::File(name.clone(), error))?;
             // What follows in this file was lost or written again.
             let max = next.map_or(bytes.len(), |next| bytes.len().min(distance(base, next)));
@@ -148,15 +148,10 @@ fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
     }
     let length = bytes[good..].first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
     let end = bytes.len().min(good + HEAD + length);
-    let mut from = good;
-    while from < end {
-        let until = bytes.len().min((from / F::SECTOR + 1) * F::SECTOR);
-        if bytes[from..until].iter().all(|byte| *byte == 0) {
-            return false;
-        }
-        from = until;
-    }
-    true
+    let sector_end = |from: usize| bytes.len().min((from / F::SECTOR + 1) * F::SECTOR);
+    let sectors = std::iter::successors(Some(good), |from| Some(sector_end(*from)));
+    let is_zeroed = |from| bytes[from..sector_end(from)].iter().all(|byte| *byte == 0);
+    !sectors.take_while(|from| *from < end).any(is_zeroed)
 }
 
 /// Restores the store from a snapshot. Reads one record at a time, because a snapshot can be as large as the store.
@@ -206,11 +201,10 @@ pub fn read_record(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
 /// Reads until the buffer is full or the file ends.
 fn fill(file: &impl File, at: u64, into: &mut [u8]) -> io::Result<usize> {
     let mut length = 0;
-    while length < into.len() {
-        match file.read(at + length as u64, &mut into[length..])? {
-            0 => break,
-            read => length += read,
-        }
+    while length < into.len()
+        && let read @ 1.. = file.read(at + length as u64, &mut into[length..])?
+    {
+        length += read;
     }
     Ok(length)
 }
@@ -221,7 +215,7 @@ fn fill(file: &impl File, at: u64, into: &mut [u8]) -> io::Result<usize> {
 /// [`OpenError`] if the file with the name is missing or empty, but others are there.
 pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
     let failed = |error| OpenError::File("site".to_owned(), error);
-    let name = match files.open("site").and_then(|file| read_from(&file, 0)) {
+    let name = match files.open("site").and_then(|file| read_all(&file)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         name => name.map_err(failed)?,
     };

@@ -54,10 +54,8 @@ pub fn rest(bytes: &[u8]) -> Rest {
         if crc32fast::hash(record) == sum {
             return Rest::Damaged;
         }
-        limit = match limit.checked_sub(record.len()) {
-            Some(less) => less,
-            None => break,
-        };
+        let Some(less) = limit.checked_sub(record.len()) else { break };
+        limit = less;
     }
     if bytes.is_empty() { Rest::Nothing } else { Rest::Incomplete }
 }

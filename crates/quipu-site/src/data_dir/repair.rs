@@ -8,9 +8,9 @@ use quipu_crdt::ReplicaId;
 use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
 
 use super::manifest::{Manifest, file_name};
-use super::open::read_record;
-use super::record::{HEAD, records};
-use super::{File, Files, Keeper, OpenError, distance, read_from, read_name, write_name};
+
+use super::record::{HEAD, first, records};
+use super::{File, Files, Keeper, OpenError, distance, read_all, read_name, read_record, write_name};
 use crate::settings::Settings;
 use crate::site::Site;
 
@@ -58,9 +58,7 @@ pub fn repair<F: Files>(
     let must = Manifest::read(from).unwrap_or_default();
     let mut repair = Repair { from, to, found: &found, must: &must, done: Repaired::default() };
     repair.done.lacks_manifest = must == Manifest::default();
-    let missing = must.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
-    let missing = missing.map(|segment| Lost { file: file_name("log", *segment), from: 0, until: 0 });
-    repair.done.lost.extend(missing);
+    repair.done.lost.extend(must.missing_segments(&found).map(|file| Lost { file, from: 0, until: 0 }));
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
     repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
@@ -89,8 +87,7 @@ impl<F: Files> Repair<'_, F> {
         let snapshot = found.snapshot.filter(|snapshot| {
             progress(&file_name("copy", *snapshot));
             keeper.begin_snapshot();
-            let is_whole =
-                self.read_snapshot(*snapshot, |part| keeper.add_part(part)).is_ok_and(|is_whole| is_whole);
+            let is_whole = self.read_snapshot(*snapshot, |part| keeper.add_part(part)).unwrap_or(false);
             self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
@@ -98,12 +95,11 @@ impl<F: Files> Repair<'_, F> {
         let mut last_snapshot = None;
         let mut segments = Vec::new();
         for (index, base) in found.segments.iter().enumerate() {
-            let name = file_name("log", *base);
-            progress(&name);
+            progress(&file_name("log", *base));
             let file = to.create(&file_name("log", end))?;
             segments.push(end);
-            let next = found.segments.get(index + 1).copied();
-            for (at, record) in self.read_wal(&name, *base, next)?.records {
+
+            for (at, record) in self.read_wal(index)?.records {
                 if snapshot.is_some_and(|snapshot| snapshot <= base + at) {
                     last_snapshot.get_or_insert(end);
                 }
@@ -139,9 +135,8 @@ impl<F: Files> Repair<'_, F> {
         let mut store = store.unwrap_or_else(|| Store::new(me, seed));
         let mut lacks_flush = false;
         for (index, base) in found.segments.iter().enumerate() {
-            let name = file_name("log", *base);
-            progress(&name);
-            let segment = self.read_wal(&name, *base, found.segments.get(index + 1).copied())?;
+            progress(&file_name("log", *base));
+            let segment = self.read_wal(index)?;
             self.done.keys.extend(segment.lost_keys);
             lacks_flush |= segment.lacks_flush;
             for (_, frame) in segment.records {
@@ -193,21 +188,34 @@ impl<F: Files> Repair<'_, F> {
     }
 
     /// Reads the valid records of a file of the WAL, up to the position at which the next one begins.
-    fn read_wal(&mut self, name: &str, base: u64, next: Option<u64>) -> io::Result<Salvaged> {
-        let mut bytes = read_from(&self.from.open(name)?, 0)?;
-        let next = next.or_else(|| self.must.segments.iter().copied().find(|segment| *segment > base));
+    fn read_wal(&mut self, index: usize) -> io::Result<Salvaged> {
+        let base = self.found.segments[index];
+        let name = file_name("log", base);
+        let mut bytes = read_all(&self.from.open(&name)?)?;
+        let listed = self.must.segments.iter().find(|segment| **segment > base);
+        let next = self.found.segments.get(index + 1).or(listed).copied();
         bytes.truncate(next.map_or(bytes.len(), |next| distance(base, next)));
+        let lost =
+            |from: usize, until: usize| Lost { file: name.clone(), from: from as u64, until: until as u64 };
+        let mut salvaged = Salvaged::default();
+        let mut at = 0;
+        while at < bytes.len() {
+            if let Some(record) = first(&bytes[at..]) {
+                self.done.records += 1;
+                salvaged.records.push((at as u64, record.to_vec()));
+                at += HEAD + record.len();
+            } else {
+                let valid = next_record(&bytes, at);
+                let (keys, has_flush) = keys_of(bytes.get(at + HEAD..valid).unwrap_or_default());
+                salvaged.lost_keys.extend(keys);
+                salvaged.lacks_flush |= has_flush;
+                self.done.lost.push(lost(at, valid));
+                at = valid;
+            }
+        }
         // The newest file has at least what was synced.
         let least = distance(base, next.unwrap_or(self.must.synced).max(base));
-        let salvaged = salvage(&bytes);
-        self.done.records += salvaged.records.len() as u64;
-        let lost = salvaged.lost.iter().copied();
-        let missing = Some((bytes.len(), least)).filter(|(from, until)| from < until);
-        self.done.lost.extend(lost.chain(missing).map(|(from, until)| Lost {
-            file: name.to_owned(),
-            from: from as u64,
-            until: until as u64,
-        }));
+        self.done.lost.extend((at < least).then(|| lost(at, least)));
         Ok(salvaged)
     }
 }
@@ -237,35 +245,11 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
 struct Salvaged {
     /// Valid records, each with its position.
     records: Vec<(u64, Vec<u8>)>,
-    /// Lost parts: their first byte and the one after them.
-    lost: Vec<(usize, usize)>,
+
     /// The keys that can still be read in lost records.
     lost_keys: Vec<Vec<u8>>,
     /// True if a lost record removes everything.
     lacks_flush: bool,
-}
-
-fn salvage(bytes: &[u8]) -> Salvaged {
-    let mut found = Salvaged::default();
-    let mut at = 0;
-    while at < bytes.len() {
-        let (valid, length) = records(&bytes[at..]);
-        let mut position = at as u64;
-        for record in valid {
-            found.records.push((position, record.to_vec()));
-            position += (HEAD + record.len()) as u64;
-        }
-        at += length;
-        if at < bytes.len() {
-            let next = next_record(bytes, at);
-            let (keys, has_flush) = keys_of(bytes.get(at + HEAD..next).unwrap_or_default());
-            found.lost_keys.extend(keys);
-            found.lacks_flush |= has_flush;
-            found.lost.push((at, next));
-            at = next;
-        }
-    }
-    found
 }
 
 /// Returns the beginning of the next valid record after a damaged one, or the end of the bytes.
@@ -273,7 +257,7 @@ fn next_record(bytes: &[u8], damaged: usize) -> usize {
     let is_valid = |at: &usize| {
         // Every frame begins with its format and the length of its author's name, so few places need a checksum.
         matches!(bytes.get(at + HEAD..at + HEAD + 2), Some([4..=FORMAT, 1..=16]))
-            && super::record::first(&bytes[*at..]).is_some()
+            && first(&bytes[*at..]).is_some()
     };
     (damaged + 1..bytes.len()).find(is_valid).unwrap_or(bytes.len())
 }

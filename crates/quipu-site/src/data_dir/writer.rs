@@ -167,10 +167,7 @@ impl<F: Files> WalWriter<F> {
     /// # Errors
     /// The error of the sync. The next [`write`](Self::write) begins a new file.
     pub fn sync(&mut self) -> io::Result<()> {
-        match self.begin_sync() {
-            Some(sync) => self.end_sync(sync.run()),
-            None => Ok(()),
-        }
+        self.begin_sync().map_or(Ok(()), |sync| self.end_sync(sync.run()))
     }
 
     /// Leaves out the files that only hold records before a position. The [`Keeper`](super::Keeper) deletes them.

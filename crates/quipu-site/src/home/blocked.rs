@@ -9,7 +9,7 @@ use quipu_store::{Store, Wanted, ordered, with_places};
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
-use super::escrow::Escrow;
+use super::escrow::{Buyers, Escrow};
 use crate::protocol::Task;
 
 /// The blocked clients of a home. A *ticket* is a client's place in the order of arrival.
@@ -48,14 +48,12 @@ impl Blocked {
         self.insert(self.last, BlockedClient { to, task, wanted }, escrow, store);
     }
 
-    /// Removes the client of a request, if it is there.
     pub(super) fn remove(&mut self, id: (ReplicaId, u64), store: &mut Store) {
         if let Some(ticket) = self.tickets.get(&id) {
             self.take(*ticket, store);
         }
     }
 
-    /// Removes the clients for which `goes` is true.
     pub(super) fn remove_if(&mut self, store: &mut Store, goes: impl Fn(&BlockedClient, &Store) -> bool) {
         let gone = self.clients.iter().filter(|(_, client)| goes(client, store));
         for ticket in gone.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
@@ -84,8 +82,8 @@ impl Blocked {
     pub(super) fn follow_databases(&mut self, escrow: &mut Escrow, store: &mut Store) {
         for ticket in self.clients.keys().copied().collect::<Vec<_>>() {
             let Some(mut client) = self.take(ticket, store) else { continue };
-            if let (Some(command), Ok(database)) = (client.task.waits(), store.database(client.task.database))
-            {
+            let database = store.database(client.task.database);
+            if let (Some(command), Ok(database)) = (client.task.waits(), database) {
                 client.wanted = Wanted::of(store, database, command, &client.task.arguments());
             }
             self.insert(ticket, client, escrow, store);
@@ -98,8 +96,9 @@ impl Blocked {
         self.stalled.insert(name.to_vec());
     }
 
-    pub(super) fn pop_stalled(&mut self) -> Option<Vec<u8>> {
-        self.stalled.pop_first()
+    /// Marks the stalled keys as ready again.
+    pub(super) fn resume(&mut self, store: &mut Store) {
+        std::mem::take(&mut self.stalled).iter().for_each(|name| store.watches.note_ready(name));
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -108,11 +107,6 @@ impl Blocked {
 
     pub(crate) fn len(&self) -> usize {
         self.clients.len()
-    }
-
-    /// Returns the ticket of the client that came last.
-    pub(super) const fn newest(&self) -> u64 {
-        self.last
     }
 
     pub(super) fn has(&self, id: (ReplicaId, u64)) -> bool {
@@ -134,13 +128,12 @@ impl Blocked {
         self.keys.get(name)?.get(wanted)?.first().copied()
     }
 
-    /// Returns the clients that wait for units of a stock, each with its ticket and the number of units.
-    pub(super) fn buyers(&self, name: &[u8]) -> Vec<(u64, i64)> {
+    pub(crate) fn buyers(&self, name: &[u8]) -> Buyers {
         let tickets = self.keys.get(name).into_iter().flat_map(BTreeMap::values).flatten();
-        let mut buyers: Vec<_> =
+        let mut all: Vec<_> =
             tickets.filter_map(|ticket| Some((*ticket, self.task(*ticket)?.units()?))).collect();
-        ordered::sort(&mut buyers);
-        buyers
+        ordered::sort(&mut all);
+        Buyers { all, newest: self.last }
     }
 
     fn insert(&mut self, ticket: u64, client: BlockedClient, escrow: &mut Escrow, store: &mut Store) {

@@ -40,6 +40,14 @@ pub(crate) struct Demand {
     pub(crate) more: i64,
 }
 
+/// The clients that wait here for a stock.
+pub(crate) struct Buyers {
+    /// The ticket of each, ascending, and its number of units.
+    pub(super) all: Vec<(u64, i64)>,
+    /// The latest ticket of any blocked client.
+    pub(super) newest: u64,
+}
+
 /// A request to all linked sites.
 #[derive(Default)]
 struct Round {
@@ -80,23 +88,15 @@ impl Escrow {
         }
     }
 
-    /// Judges the buyers of a stock if its round is over, and begins the next round for the remaining ones. Each buyer has a
-    /// ticket and a number of units. `newest` is the latest ticket.
-    pub(super) fn judge(
-        &mut self,
-        name: &[u8],
-        buyers: &[(u64, i64)],
-        newest: u64,
-        peers: &Peers,
-        cx: &Cx<'_>,
-    ) -> Verdict {
+    /// Judges the buyers of a stock if its round is over, and begins the next round for the remaining ones.
+    pub(super) fn judge(&mut self, name: &[u8], buyers: &Buyers, peers: &Peers, cx: &Cx<'_>) -> Verdict {
         let Some(round) = self.rounds.get_mut(name).filter(|round| round.is_over(peers, cx)) else {
             return Verdict::default();
         };
         let stock = stock_of(cx.store, name);
         let mut verdict = Verdict::default();
         let mut wanted: i64 = 0;
-        for &(ticket, units) in buyers {
+        for &(ticket, units) in &buyers.all {
             let refusal =
                 || stock.refusal(units, |site: &str| round.has_answered(NodeName::new(site), cx.store));
             match (ticket <= round.newest).then(refusal).flatten() {
@@ -111,12 +111,8 @@ impl Escrow {
             let is_busy = round.demand.number > 0 && cx.now.steady - round.since < BUSY;
             let more = if is_busy { round.demand.more.saturating_mul(2).max(needed) } else { 0 };
             let asked = peers.reading(EXTENDED_MESSAGES).map(|site| (site, Grant::Unsent)).collect();
-            *round = Round {
-                demand: Demand { number: self.last, needed, more },
-                since: cx.now.steady,
-                newest,
-                asked,
-            };
+            let demand = Demand { number: self.last, needed, more };
+            *round = Round { demand, since: cx.now.steady, newest: buyers.newest, asked };
         }
         verdict
     }
@@ -163,12 +159,15 @@ impl Round {
 }
 
 /// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves this site.
-/// `has_buyers` is true if clients wait for the stock here, too.
-pub(super) fn grant(site: NodeName, stock: &[u8], demand: Demand, has_buyers: bool, cx: &mut Cx<'_>) {
+/// A site that is loading does not answer.
+pub(crate) fn grant(site: NodeName, stock: &[u8], demand: Demand, buyers: &Buyers, cx: &mut Cx<'_>) {
+    if cx.replica.is_loading() {
+        return;
+    }
     let here = stock_of(cx.store, stock).here;
     let needed = demand.needed.max(0);
     let count = here.min(needed.saturating_add(demand.more.min((here - needed) / 2).max(0)));
-    let keeps = has_buyers && cx.name() < site;
+    let keeps = !buyers.all.is_empty() && cx.name() < site;
     if count > 0 && !keeps && give_stock(cx.store, stock, count, site.as_str()) {
         cx.commit();
     }
@@ -199,6 +198,11 @@ mod tests {
     use crate::testing::Host;
     use crate::{Effect, Input, Wal};
 
+    fn answer(host: &mut Host, site: &str, needed: i64) {
+        let demand = Demand { number: 1, needed, more: 0 };
+        grant(site.into(), b"tickets", demand, &Buyers { all: Vec::new(), newest: 0 }, &mut host.cx());
+    }
+
     #[test]
     fn a_transfer_is_not_sent_before_it_is_on_disk() {
         let mut paris = Host::new("paris");
@@ -207,7 +211,7 @@ mod tests {
         paris.call("QUIPU.STOCK ADD tickets 5");
         paris.step(Input::Tick);
         paris.wal.written = Some(paris.wal.end());
-        grant("tokyo".into(), b"tickets", Demand { number: 1, needed: 2, more: 0 }, false, &mut paris.cx());
+        answer(&mut paris, "tokyo", 2);
         assert_eq!(stock_of(&paris.store, b"tickets").here, 3);
         assert!(paris.site.replica.holdback.sendable(&paris.wal) < paris.wal.end());
         paris.wal.written = None;
@@ -219,11 +223,10 @@ mod tests {
     fn an_answer_comes_after_all_transfers_that_the_site_has_received() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
         paris.learn(tokyo.store.take_frames());
-        grant("oslo".into(), b"tickets", Demand { number: 1, needed: 5, more: 0 }, false, &mut paris.cx());
+        answer(&mut paris, "oslo", 5);
         let Some(Effect::Send(_, message)) = paris.out.pop() else { panic!("no answer") };
-        let Some(Message::EscrowGrant { version, .. }) = Message::decode(&message) else {
-            panic!("no grant")
-        };
+        let grant = Message::decode(&message);
+        let Some(Message::EscrowGrant { version, .. }) = grant else { panic!("no grant") };
         assert!(wire::decode::<VersionVector>(version).unwrap().includes(&tokyo.store.version()));
     }
 }

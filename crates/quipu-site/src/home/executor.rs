@@ -11,6 +11,7 @@ use quipu_store::{
 use serde_bytes::Bytes;
 
 use super::readiness::Readiness;
+use super::routing::Call;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch};
 use crate::replica::Replica;
@@ -51,30 +52,23 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
 /// The permissions and limits under which tasks run.
 #[derive(Default)]
 pub(crate) struct Executor {
-    guard: Option<Arc<dyn Guard>>,
+    pub(crate) guard: Option<Arc<dyn Guard>>,
     /// A lower limit than [`MAX_REPLY`].
-    max_reply: Option<usize>,
+    pub(crate) max_reply: Option<usize>,
+}
+
+/// The parts of the site that a task reads and changes.
+pub(crate) struct Scope<'a> {
+    pub(crate) store: &'a mut Store,
+    pub(crate) replica: &'a Replica,
+    pub(crate) peers: &'a Peers,
+    pub(crate) out: &'a mut Vec<Effect>,
 }
 
 impl Executor {
-    pub(crate) fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
-        self.guard = guard;
-    }
-
-    pub(crate) fn limit_replies(&mut self, bytes: usize) {
-        self.max_reply = Some(bytes.min(MAX_REPLY));
-    }
-
     /// Executes a task, and returns the recorded reply.
-    pub(super) fn run(
-        &self,
-        task: &Task,
-        readiness: &Readiness,
-        store: &mut Store,
-        replica: &Replica,
-        peers: &Peers,
-        out: &mut Vec<Effect>,
-    ) -> Vec<u8> {
+    pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: Scope<'_>) -> Vec<u8> {
+        let store = &mut *scope.store;
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
             if watched
@@ -85,18 +79,9 @@ impl Executor {
             }
             reply.array(task.commands.len());
         }
-        let mut client = Client {
-            task,
-            guard: self.guard.as_deref(),
-            limit: self.max_reply.unwrap_or(MAX_REPLY),
-            is_full: false,
-            ceiling: None,
-            readiness,
-            store,
-            replica,
-            peers,
-            out,
-        };
+        let limit = self.max_reply.map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
+        let guard = self.guard.as_deref();
+        let mut client = Client { task, guard, limit, is_full: false, ceiling: None, readiness, scope };
         for args in &task.commands {
             let args = arg_slices(args);
             let begin = reply.0.len();
@@ -124,12 +109,8 @@ pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
         (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
     };
     if let (Some(args), Ok(database)) = (addition, store.database(task.database)) {
-        execute(
-            store,
-            database,
-            &args.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-            &mut Replies::default(),
-        );
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        execute(store, database, &args, &mut Replies::default());
     }
 }
 
@@ -150,13 +131,12 @@ fn record(write: impl FnOnce(&mut Recording)) -> Vec<u8> {
     reply.0
 }
 
-fn decode(recorded: &[u8]) -> Vec<Reply> {
+pub(super) fn decode(recorded: &[u8]) -> Vec<Reply> {
     let mut replies = Replies::default();
     play(recorded, &mut replies);
     replies.take()
 }
 
-/// Returns the texts in a reply.
 fn texts(reply: &Reply) -> Vec<Vec<u8>> {
     match reply {
         Reply::Bulk(text) => vec![text.clone()],
@@ -187,10 +167,7 @@ struct Client<'a> {
     /// The allocated memory beyond which commands that need more fail. It is set by the first of them.
     ceiling: Option<u64>,
     readiness: &'a Readiness,
-    store: &'a mut Store,
-    replica: &'a Replica,
-    peers: &'a Peers,
-    out: &'a mut Vec<Effect>,
+    scope: Scope<'a>,
 }
 
 impl Client<'_> {
@@ -215,10 +192,8 @@ impl Client<'_> {
 
     /// Returns false if the commands before this one have taken far more memory than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
-        let Some(allocated) = self.guard.and_then(|guard| guard.gauges().allocated).map(|count| count())
-        else {
-            return true;
-        };
+        let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else { return true };
+        let allocated = count();
         let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
         // An argument is also copied into the key and into the frame.
         *ceiling += args.iter().map(|arg| 4 * (arg.len() as u64 + 32)).sum::<u64>();
@@ -228,67 +203,62 @@ impl Client<'_> {
     fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
         match CommandSpec::find(args) {
             Some(command) if command.is_script() && command.takes(args.len()) => {
-                match Script::begin(self.store, command, &args[1..]) {
+                match Script::begin(self.scope.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
                     Err(problem) => out.error(&problem),
                 }
             }
             Some(command) => self.call(command, args, out),
             None if args.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
-                run_function_command(self.store, &args[1..], out);
+                run_function_command(self.scope.store, &args[1..], out);
             }
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
         }
     }
 
-    fn refusal(&self, args: &[&[u8]]) -> Option<String> {
-        let guard = self.guard.filter(|_| !self.task.user.is_empty())?;
-        guard.refuse(&self.task.user, args)
-    }
-
     /// Delivers a message at this site, and sends it to all linked ones.
-    fn publish(&mut self, channel: &[u8], payload: &[u8]) {
+    fn publish(&mut self, channel: &[u8], payload: &[u8], reply: &mut dyn Output) {
         let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
-        self.out.extend(self.peers.linked_names().map(|name| Effect::Send(name, message.encode())));
-        if self.replica.uses_shared_log() {
-            self.out.push(Effect::Send(READERS.into(), message.encode()));
-        }
-        self.out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
+        let Scope { replica, peers, out, .. } = &mut self.scope;
+        let readers = replica.uses_shared_log().then(|| READERS.into());
+        out.extend(peers.linked_names().chain(readers).map(|name| Effect::Send(name, message.encode())));
+        out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
+        reply.integer(0);
     }
 }
 
 impl Caller for Client<'_> {
     fn store(&mut self) -> &mut Store {
-        self.store
+        self.scope.store
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        if self.replica.refusal(command.grows && !self.store.scripts.allows_oom()).is_some() {
+        if self.scope.replica.refusal(command.grows && !self.scope.store.scripts.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
-        if let Some(problem) = self.refusal(args) {
+        if let Err(problem) = self.admit(args) {
             return out.error(&problem);
         }
-        let database = match self.store.database(self.task.database) {
+        let database = match self.scope.store.database(self.task.database) {
             Ok(database) => database,
             Err(problem) => return out.error(problem),
         };
-        match self.readiness.refusal(database, command, &args[1..], self.store, self.replica) {
+        let call = Call { database, command, arguments: &args[1..] };
+        match self.readiness.refusal(call, self.scope.store, self.scope.replica) {
             Some(problem) => out.error(&problem),
-            None => quipu_store::run(self.store, database, command, &args[1..], out),
+            None => quipu_store::run(self.scope.store, database, command, &args[1..], out),
         }
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
-        self.refusal(args).map_or(Ok(()), Err)
+        let guard = self.guard.filter(|_| !self.task.user.is_empty());
+        guard.and_then(|guard| guard.refuse(&self.task.user, args)).map_or(Ok(()), Err)
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        self.guard.map_or_else(
-            || CommandSpec::find(args).map(|_| true),
-            |guard| guard.allows(&self.task.user, args),
-        )
+        let Some(guard) = self.guard else { return CommandSpec::find(args).map(|_| true) };
+        guard.allows(&self.task.user, args)
     }
 
     fn database(&self) -> usize {
@@ -296,7 +266,7 @@ impl Caller for Client<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.replica.refusal(true).is_some()
+        self.scope.replica.refusal(true).is_some()
     }
 
     fn is_remote(&self) -> bool {
@@ -308,18 +278,15 @@ impl Caller for Client<'_> {
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        match args {
-            [name, channel, payload] if name.eq_ignore_ascii_case(b"publish") => {
-                if let Some(problem) = self.refusal(args) {
-                    out.error(&problem);
-                } else {
-                    self.publish(channel, payload);
-                    out.integer(0);
-                }
-                true
+        let [name, channel, payload] = args else { return false };
+        let is_publish = name.eq_ignore_ascii_case(b"publish");
+        if is_publish {
+            match self.admit(args) {
+                Err(problem) => out.error(&problem),
+                Ok(()) => self.publish(channel, payload, out),
             }
-            _ => false,
         }
+        is_publish
     }
 }
 
@@ -336,9 +303,8 @@ mod tests {
         let mut paris = Host::new("paris");
         let task = task("QUIPU.STOCK TAKE k 3");
         paris.call("QUIPU.STOCK ADD k 5");
-        let (cx, homes, peers) = paris.parts();
-        let replies = [(); 2]
-            .map(|()| homes.executor.run(&task, &homes.readiness, cx.store, cx.replica, peers, cx.out));
+        let (mut cx, homes, peers) = paris.parts();
+        let replies = [(); 2].map(|()| homes.run(&task, peers, &mut cx));
         assert_eq!(stock_of(&paris.store, b"k").here, 2);
         for reply in replies {
             paris.put_back(&task, &reply);

@@ -24,7 +24,7 @@ pub(crate) mod executor;
 mod inbox;
 mod orphans;
 pub(crate) mod readiness;
-mod requests;
+pub(crate) mod requests;
 pub(crate) mod routing;
 #[cfg(test)]
 mod tests;
@@ -40,16 +40,14 @@ use crate::protocol::{Now, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peer, Peers};
 use blocked::{Blocked, BlockedClient};
-use escrow::{Demand, Escrow};
-use executor::{Executor, error, is_null};
+use escrow::Escrow;
+use executor::{Executor, Scope, error, is_null};
 use inbox::{Inbox, Received};
 use orphans::Orphans;
 use readiness::Readiness;
 use requests::Requests;
 use routing::{home_of, is_elsewhere};
 use watch::{Positions, large_keys};
-
-pub(crate) use requests::Withdrawal;
 
 /// The first format whose releases send the key of a cancelled task.
 const CANCELS_WITH_KEY: u8 = 6;
@@ -116,19 +114,13 @@ impl Homes {
     }
 
     /// Returns the reply to a command that can block, or else the number of its request.
-    pub(crate) fn wait(
-        &mut self,
-        task: Task,
-        store: &mut Store,
-        replica: &Replica,
-        peers: &Peers,
-        now: Now,
-    ) -> Result<Vec<u8>, u64> {
+    pub(crate) fn wait(&mut self, task: Task, scope: Scope<'_>, now: Now) -> Result<Vec<u8>, u64> {
+        let Scope { store, replica, peers, out } = scope;
         let decides = self.readiness.decides(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
         let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
         if runs_here {
-            let reply = self.executor.run(&task, &self.readiness, store, replica, peers, &mut Vec::new());
+            let reply = self.executor.run(&task, &self.readiness, Scope { store, replica, peers, out });
             if !is_null(&reply) {
                 return Ok(reply);
             }
@@ -146,7 +138,6 @@ impl Homes {
         Err(number)
     }
 
-    /// Sends the requests that a home has to receive now.
     pub(crate) fn send_requests(&mut self, home: NodeName, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
         self.requests.send(home, cx);
@@ -229,13 +220,6 @@ impl Homes {
         }
     }
 
-    /// Answers a site that has buyers for a stock.
-    pub(crate) fn receive_demand(&self, name: NodeName, stock: &[u8], demand: Demand, cx: &mut Cx<'_>) {
-        if !cx.replica.is_loading() {
-            escrow::grant(name, stock, demand, !self.blocked.buyers(stock).is_empty(), cx);
-        }
-    }
-
     /// Ends the own requests that have a result, executes the received ones, and judges buyers.
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
@@ -264,11 +248,11 @@ impl Homes {
     pub(crate) fn judge_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         for stock in self.escrow.stocks() {
             let buyers = self.blocked.buyers(&stock);
-            if buyers.is_empty() {
+            if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.steady);
             } else if self.decides(cx) {
                 // A site that does not have what the linked ones know may not even know all members.
-                let verdict = self.escrow.judge(&stock, &buyers, self.blocked.newest(), peers, cx);
+                let verdict = self.escrow.judge(&stock, &buyers, peers, cx);
                 for (ticket, refusal) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
                         self.reply(buyer.to, error(&refusal), cx);
@@ -317,7 +301,8 @@ impl Homes {
     }
 
     fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
-        self.executor.run(task, &self.readiness, cx.store, cx.replica, peers, cx.out)
+        let Cx { store, replica, out, .. } = cx;
+        self.executor.run(task, &self.readiness, Scope { store, replica, peers, out })
     }
 
     /// Appends new results to the WAL. Others get them once they are durable.
@@ -368,10 +353,8 @@ impl Homes {
 
     /// Serves the blocked clients for whom there are elements now. The caller commits the results.
     fn serve_ready_keys(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
-        while self.decides(cx)
-            && let Some(name) = self.blocked.pop_stalled()
-        {
-            cx.store.watches.note_ready(&name);
+        if self.decides(cx) {
+            self.blocked.resume(cx.store);
         }
         while cx.store.watches.has_ready() && !cx.replica.is_loading() {
             if cx.store.watches.take_swapped() {

@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{CommandSpec, Database, Forced, Store, ordered};
+use quipu_store::{Forced, Store, ordered};
 
-use super::routing::{self, Place, SEVERAL};
+use super::routing::{self, Call, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now};
 use crate::replica::{Replica, members};
 use crate::replication::{Heartbeat, Peer, Peers};
@@ -101,7 +101,6 @@ impl Readiness {
         self.follows = false;
     }
 
-    /// Notes the version in a site's heartbeat.
     pub(crate) fn note_heartbeat(&mut self, name: NodeName, heartbeat: &Heartbeat, store: &Store) {
         let missing = || heartbeat.version.iter().filter(|change| !store.knows_change(*change));
         let has_lost = missing().any(|(author, _)| author.node == store.id().node);
@@ -181,13 +180,8 @@ impl Readiness {
     }
 
     /// Moves this site's homes to the linked member that has most of its WAL, and returns that member.
-    pub(crate) fn hand_over(
-        &self,
-        store: &mut Store,
-        replica: &Replica,
-        peers: &Peers,
-        now: Now,
-    ) -> Option<NodeName> {
+    pub(crate) fn hand_over(&self, store: &mut Store, sources: Sources<'_>, now: Now) -> Option<NodeName> {
+        let Sources { replica, peers, .. } = sources;
         let prefixes = members::prefixes_of(store, store.id().node.as_str());
         if prefixes.is_empty() || !self.is_ready || replica.is_loading() {
             return None;
@@ -230,18 +224,8 @@ impl Readiness {
     }
 
     /// Returns the error for a command that a script or a transaction cannot run here.
-    pub(crate) fn refusal(
-        &self,
-        database: Database,
-        command: &CommandSpec,
-        arguments: &[&[u8]],
-        store: &Store,
-        replica: &Replica,
-    ) -> Option<String> {
-        match self
-            .may_forward(store, replica)
-            .then(|| routing::place(store, database, command, arguments, true))?
-        {
+    pub(crate) fn refusal(&self, call: Call<'_>, store: &Store, replica: &Replica) -> Option<String> {
+        match self.may_forward(store, replica).then(|| routing::place(store, call, true))? {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {
                 Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
@@ -326,13 +310,11 @@ impl Readiness {
     }
 
     fn has_all_of(&self, name: NodeName, store: &Store) -> bool {
-        self.awaited
-            .get(&name)
-            .is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))
+        let awaited = self.awaited.get(&name);
+        awaited.is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))
     }
 }
 
-/// Returns the site of each home.
 fn home_sites(store: &Store) -> impl Iterator<Item = &str> {
     store.homes.all().values().map(|home| home.site.as_str()).filter(|site| !site.is_empty())
 }

@@ -162,10 +162,10 @@ impl Requests {
 
     /// Sends all requests again over the next link to a home.
     pub(super) fn unlink(&mut self, home: NodeName) {
-        self.outboxes.entry(home).and_modify(Outbox::repeat_all);
+        let Some(Outbox { unsent, repeats, .. }) = self.outboxes.get_mut(&home) else { return };
+        unsent.extend(std::mem::take(repeats).into_iter().flatten().map(|(_, number)| number));
     }
 
-    /// Sends the requests that a home has to receive now.
     pub(super) fn send(&mut self, home: NodeName, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
         if !self.outboxes.get_mut(&home).is_some_and(|outbox| outbox.prepare(incarnation, cx.now.steady)) {
@@ -187,7 +187,7 @@ impl Requests {
 
     /// Takes the next request whose home is this site, with its task unless it is withdrawn.
     pub(super) fn next_own(&mut self, store: &Store) -> Option<(u64, Option<Task>)> {
-        let number = self.outboxes.get_mut(&store.id().node)?.pop()?;
+        let number = self.outboxes.get_mut(&store.id().node)?.unsent.pop_first()?;
         Some((number, self.open.get(&number)?.current_task(store)))
     }
 
@@ -243,7 +243,6 @@ impl Requests {
         self.bytes
     }
 
-    /// Returns the home of an open request.
     pub(crate) fn home_of(&self, number: u64) -> Option<NodeName> {
         self.open.get(&number).map(|request| request.home)
     }
@@ -268,13 +267,13 @@ impl Requests {
         let Some(request) = self.open.get_mut(&number) else { return };
         self.outboxes.entry(request.home).and_modify(|outbox| outbox.remove(number, request.repeat));
         request.home = home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
-        self.outboxes.entry(request.home).or_default().push(number);
+        self.outboxes.entry(request.home).or_default().unsent.insert(number);
     }
 
     /// Returns the serial number and the task of the next request for a home, and counts it as sent.
     fn next_to_send(&mut self, home: NodeName, cx: &Cx<'_>) -> Option<(u64, Task)> {
         let outbox = self.outboxes.get_mut(&home)?;
-        let number = outbox.pop()?;
+        let number = outbox.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
         let cancellation = || Task { key: request.task.key.clone(), ..Task::default() };
         let task = request.current_task(cx.store).unwrap_or_else(cancellation);
@@ -315,6 +314,7 @@ impl Requests {
 /// The numbers of the open requests for one home.
 #[derive(Default)]
 struct Outbox {
+    /// Those that are to be sent at once, oldest first.
     unsent: BTreeSet<u64>,
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
     repeats: [BTreeSet<(u64, u64)>; 2],
@@ -324,16 +324,6 @@ struct Outbox {
 }
 
 impl Outbox {
-    /// Adds a request that is to be sent at once.
-    fn push(&mut self, number: u64) {
-        self.unsent.insert(number);
-    }
-
-    /// Takes the oldest request that has to be sent.
-    fn pop(&mut self) -> Option<u64> {
-        self.unsent.pop_first()
-    }
-
     /// Removes a request that would be sent again at the time `repeat`.
     fn remove(&mut self, number: u64, repeat: u64) {
         self.unsent.remove(&number);
@@ -347,12 +337,6 @@ impl Outbox {
         let repeat = now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
         self.repeats[usize::from(waits)].insert((repeat, number));
         repeat
-    }
-
-    /// Sends all requests again.
-    fn repeat_all(&mut self) {
-        let repeats = std::mem::take(&mut self.repeats);
-        self.unsent.extend(repeats.into_iter().flatten().map(|(_, number)| number));
     }
 
     /// Repeats some of the requests whose time has come. Returns true if this incarnation has to send a message now.

@@ -41,13 +41,11 @@ impl Membership {
         }
         self.next_dial = cx.now.steady + cx.replica.rng.u64(DIAL_EVERY);
         let members = members::addresses(cx.store);
-        let me = cx.name();
-        let is_absent = |name| name != me && !peers.is_linked(name);
-        let absent =
-            members.iter().filter(|(name, _)| is_absent(NodeName::new(name))).map(|(_, address)| address);
-        let unknown =
-            cx.replica.settings.peers.iter().filter(|peer| !members.values().any(|address| address == *peer));
-        cx.out.extend(absent.chain(unknown).cloned().map(Effect::Dial));
+        let is_absent = |name| name != cx.store.id().node && !peers.is_linked(name);
+        let absent = members.iter().filter(|(name, _)| is_absent(NodeName::new(name)));
+        let is_unknown = |peer: &&String| !members.values().any(|address| address == *peer);
+        let unknown = cx.replica.settings.peers.iter().filter(is_unknown);
+        cx.out.extend(absent.map(|(_, address)| address).chain(unknown).cloned().map(Effect::Dial));
     }
 
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.

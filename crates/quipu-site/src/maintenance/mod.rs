@@ -13,28 +13,18 @@ use quipu_crdt::{NodeName, VersionVector};
 use crate::protocol::Effect;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
-use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
 pub(crate) use values::MissingValues;
 
-/// Releases the WAL that no site needs, up to the position `covered` of the newest snapshot.
-pub(crate) fn trim_wal(
-    covered: u64,
-    others: &[NodeName],
-    peers: &mut Peers,
-    shared_log: Option<&mut SharedLog>,
-    cx: &mut Cx<'_>,
-) {
-    let mut needed = covered;
-    if !cx.replica.only_reads() {
+/// Releases the WAL before the position `limit`, as far as no other member needs it.
+pub(crate) fn trim_wal(limit: u64, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
+    let mut on_links = others.to_vec();
+    if cx.replica.uses_shared_log() {
         // The shared log keeps frames for the members that use it.
-        let on_shared_log = if shared_log.is_some() { members::on_shared_log(cx.store) } else { Vec::new() };
-        let on_links: Vec<NodeName> =
-            others.iter().copied().filter(|name| !on_shared_log.contains(name)).collect();
-        needed = needed.min(peers.needed(&on_links, cx.store));
+        let on_shared_log = members::on_shared_log(cx.store);
+        on_links.retain(|name| !on_shared_log.contains(name));
     }
-    let needed = shared_log.map_or(needed, |shared_log| shared_log.needed(cx).min(needed));
-    cx.out.push(Effect::DropWalBefore(needed));
+    cx.out.push(Effect::DropWalBefore(limit.min(peers.needed(&on_links, cx.store))));
 }
 
 /// Drops the store's metadata that no member can need any more, and frees removed content that the world has not taken.

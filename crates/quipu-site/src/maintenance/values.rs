@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use crate::protocol::Message;
@@ -51,7 +50,10 @@ impl MissingValues {
             }
             asked.next > now || is_missing(key)
         });
-        let members = if missing.is_empty() { None } else { linked_members(peers, cx) };
+        let members = (!missing.is_empty()).then(|| members::names(cx.store));
+        // A value can only count as lost while all members are linked.
+        let members =
+            members.filter(|all| all.iter().all(|name| *name == cx.name() || peers.is_linked(*name)));
         let mut count = 0;
         for (key, author) in missing {
             let asked = self.0.entry(key.clone()).or_insert(Asked { since: now, next: 0, complete: now });
@@ -79,13 +81,6 @@ impl MissingValues {
             linked.chain(unlinked).for_each(|name| cx.send(name, &Message::MissingValue(Bytes::new(&key))));
         }
     }
-}
-
-/// Returns the names of all members, if each of them is linked.
-fn linked_members(peers: &Peers, cx: &Cx<'_>) -> Option<Vec<NodeName>> {
-    let members: Vec<NodeName> =
-        members::addresses(cx.store).keys().map(|name| NodeName::new(name)).collect();
-    members.iter().all(|name| *name == cx.name() || peers.is_linked(*name)).then_some(members)
 }
 
 #[cfg(test)]

@@ -221,20 +221,17 @@ impl Hello {
     /// # Errors
     /// [`FrameError`] if the other site begins links in another way, or if this is no such message.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
-        match bytes.split_first() {
-            Some((&Self::BEGIN, hello)) => {
-                let malformed = |_| FrameError::Malformed { at: 1 };
-                let (mut hello, rest) = postcard::take_from_bytes::<Self>(hello).map_err(malformed)?;
-                if let [oldest, newest, ref rest @ ..] = *rest {
-                    hello.formats = (oldest, newest);
-                    hello.directory =
-                        rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
-                }
-                Ok(hello)
-            }
-            Some((other, _)) => Err(FrameError::Version(*other)),
-            None => Err(FrameError::Malformed { at: 0 }),
+        let (&first, rest) = bytes.split_first().ok_or(FrameError::Malformed { at: 0 })?;
+        if first != Self::BEGIN {
+            return Err(FrameError::Version(first));
         }
+        let malformed = |_| FrameError::Malformed { at: 1 };
+        let (mut hello, rest) = postcard::take_from_bytes::<Self>(rest).map_err(malformed)?;
+        if let [oldest, newest, ref rest @ ..] = *rest {
+            hello.formats = (oldest, newest);
+            hello.directory = rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
+        }
+        Ok(hello)
     }
 }
 
@@ -244,6 +241,7 @@ mod tests {
     use quipu_store::{FORMAT, OLDEST};
 
     use super::*;
+    use crate::testing::Host;
 
     #[test]
     fn a_site_that_begins_links_in_another_way_is_refused_with_the_reason() {
@@ -256,11 +254,10 @@ mod tests {
     #[test]
     fn the_first_byte_shows_the_kind_of_a_message() {
         let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
+        let heartbeat = Message::Heartbeat { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 };
+        let requests = Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() };
         for (message, class) in [
-            (
-                Message::Heartbeat { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 },
-                Class::Heartbeat,
-            ),
+            (heartbeat, Class::Heartbeat),
             (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
@@ -270,35 +267,19 @@ mod tests {
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
             (Message::MissingValue(bytes), Class::Request),
             (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
-            (
-                Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() },
-                Class::Request,
-            ),
+            (requests, Class::Request),
         ] {
             let encoded = message.encode();
             assert_eq!(Class::of(&encoded), class);
             assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
-            assert_eq!(
-                Message::is_periodic(&encoded),
-                matches!(message, Message::MissingValue(_) | Message::Absent { .. })
-            );
+            let is_periodic = matches!(message, Message::MissingValue(_) | Message::Absent { .. });
+            assert_eq!(Message::is_periodic(&encoded), is_periodic);
         }
     }
 
     #[test]
     fn formats_follow_what_the_first_release_reads() {
-        let incarnation = ReplicaId::new(NodeName::new("paris"), 1);
-        let (site, address, proof) = ("paris".to_owned(), "here".to_owned(), ByteBuf::new());
-        let hello = Hello {
-            site,
-            incarnation,
-            cluster: 1,
-            address,
-            challenge: 2,
-            proof,
-            formats: (4, 9),
-            directory: 7,
-        };
+        let hello = Hello { formats: (4, 9), directory: 7, ..Host::new("paris").hello(2, Vec::new()) };
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
         let old = Hello::decode(&bytes[..bytes.len() - 10]);

@@ -24,9 +24,7 @@ impl CausalBuffer {
     pub fn receive(&mut self, store: &mut Store, bytes: Vec<u8>) -> Result<Vec<Frame>, FrameError> {
         let frame = Frame::from_bytes(bytes)?;
         let mut learned = Vec::new();
-        if let Some(early) = apply(store, frame, &mut learned, &mut self.stuck)? {
-            self.early.entry(early.incarnation).or_default().insert(early.first, early);
-        }
+        self.add(store, frame, &mut learned)?;
         self.unblock(store, &mut learned);
         Ok(learned)
     }
@@ -93,38 +91,30 @@ impl CausalBuffer {
 
     /// Applies the waiting frames of each author up to the first that is still too early.
     fn apply_firsts(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
-        for frames in self.early.values_mut() {
-            while let Some((first, frame)) = frames.pop_first() {
+        for author in self.early.keys().copied().collect::<Vec<_>>() {
+            while let Some((_, frame)) = self.early.get_mut(&author).and_then(BTreeMap::pop_first) {
                 // A waiting frame with damaged changes is dropped. It is sent again.
-                if let Ok(Some(early)) = apply(store, frame, learned, &mut self.stuck) {
-                    frames.insert(first, early);
+                if self.add(store, frame, learned) == Ok(true) {
                     break;
                 }
             }
         }
     }
-}
 
-/// Applies a frame and adds it to `learned`, after the store's own changes that came first. Returns the frame if it came
-/// too early, or if it is `stuck`.
-fn apply(
-    store: &mut Store,
-    frame: Frame,
-    learned: &mut Vec<Frame>,
-    stuck: &mut Option<ReplicaId>,
-) -> Result<Option<Frame>, FrameError> {
-    match store.receive(&frame.bytes)? {
-        Receipt::Known => Ok(None),
-        Receipt::Early => Ok(Some(frame)),
-        Receipt::Forgotten => {
-            *stuck = Some(frame.incarnation);
-            Ok(Some(frame))
+    /// Applies a frame and adds it to `learned`, after the store's own changes that came first. Returns true if it has to wait.
+    fn add(&mut self, store: &mut Store, frame: Frame, learned: &mut Vec<Frame>) -> Result<bool, FrameError> {
+        match store.receive(&frame.bytes)? {
+            Receipt::Known => return Ok(false),
+            Receipt::Applied => {
+                learned.extend(store.outbox.take_sealed());
+                learned.push(frame);
+                return Ok(false);
+            }
+            Receipt::Forgotten => self.stuck = Some(frame.incarnation),
+            Receipt::Early => {}
         }
-        Receipt::Applied => {
-            learned.extend(store.outbox.take_sealed());
-            learned.push(frame);
-            Ok(None)
-        }
+        self.early.entry(frame.incarnation).or_default().insert(frame.first, frame);
+        Ok(true)
     }
 }
 

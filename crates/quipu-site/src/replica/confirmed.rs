@@ -50,9 +50,8 @@ mod tests {
     /// Returns the version in a site's next heartbeat.
     fn reported(host: &mut Host) -> VersionVector {
         let messages = host.send("tokyo", 0);
-        let Some(Message::Heartbeat { version, .. }) = Message::decode(&messages[0]) else {
-            panic!("no heartbeat")
-        };
+        let first = Message::decode(&messages[0]);
+        let Some(Message::Heartbeat { version, .. }) = first else { panic!("no heartbeat") };
         quipu_crdt::wire::decode(version).unwrap()
     }
 

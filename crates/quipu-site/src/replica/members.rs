@@ -15,10 +15,13 @@ pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     ordered::collect(pairs.filter(|(name, _)| !name.is_empty() && !name.starts_with('\0')))
 }
 
+pub(crate) fn names(store: &Store) -> Vec<NodeName> {
+    addresses(store).keys().map(|name| NodeName::new(name)).collect()
+}
+
 /// Returns the names of the members other than this site.
 pub(crate) fn others(store: &Store) -> Vec<NodeName> {
-    let names = addresses(store).into_keys().map(|name| NodeName::new(&name));
-    names.filter(|name| *name != store.id().node).collect()
+    names(store).into_iter().filter(|name| *name != store.id().node).collect()
 }
 
 /// Returns the members that use a shared log.

@@ -163,7 +163,6 @@ pub(crate) struct Cx<'a> {
 }
 
 impl Cx<'_> {
-    /// Returns the name of this site.
     pub(crate) fn name(&self) -> NodeName {
         self.store.id().node
     }
@@ -258,9 +257,8 @@ impl Cx<'_> {
 
 /// Returns the version with the changes of one incarnation up to a number.
 pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
-    NonZeroU64::new(number)
-        .map(|number| VersionVector::up_to(Dot::new(incarnation, number)))
-        .unwrap_or_default()
+    let last = NonZeroU64::new(number).map(|number| Dot::new(incarnation, number));
+    last.map(VersionVector::up_to).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -146,13 +146,16 @@ impl Peers {
         self.all.get_mut(&name)
     }
 
-    /// Changes a peer, if it is known.
     pub(crate) fn update(&mut self, name: NodeName, change: impl FnOnce(&mut Peer)) {
         self.all.entry(name).and_modify(change);
     }
 
-    pub(crate) fn update_all(&mut self, change: fn(&mut Peer)) {
-        self.all.values_mut().for_each(change);
+    /// Sends every site a snapshot without the usual wait, because no other site can supply what it lacks.
+    pub(crate) fn hasten_snapshots(&mut self) {
+        for peer in self.all.values_mut() {
+            peer.forget_snapshot();
+            peer.gap = Some(0);
+        }
     }
 
     pub(crate) fn get(&self, name: NodeName) -> Option<&Peer> {
@@ -198,7 +201,6 @@ impl Peers {
         self.linked().all(|(name, peer)| !peer.is_on_shared_log || name > me)
     }
 
-    /// Returns the wall clock soon after the start, once it is known.
     pub(crate) const fn started(&self) -> Option<u64> {
         self.started
     }
@@ -441,14 +443,11 @@ impl Peer {
         if let Some(until) = self.snapshot_until.filter(|_| self.has_snapshot()) {
             self.progress.pass(until);
         }
-        let heartbeat = Message::Heartbeat {
-            incarnation: cx.store.id(),
-            version: Bytes::new(version),
-            time: cx.store.now(),
-            sent: cx.now.steady,
-            arrived: self.arrived,
-        };
-        cx.send(name, &heartbeat);
+        let incarnation = cx.store.id();
+        let version = Bytes::new(version);
+        let time = cx.store.now();
+        let sent = cx.now.steady;
+        cx.send(name, &Message::Heartbeat { incarnation, version, time, sent, arrived: self.arrived });
     }
 
     /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the WAL cannot be read.
@@ -477,11 +476,8 @@ impl Peer {
         self.is_idle = size == 0 && !self.progress.is_reading();
         self.note_known(cx);
         if self.has_gap(cx) {
-            self.begin_snapshot(
-                name,
-                &format!("{name} lacks changes that the log of {me} no longer has"),
-                cx,
-            );
+            let reason = format!("{name} lacks changes that the log of {me} no longer has");
+            self.begin_snapshot(name, &reason, cx);
         }
         true
     }
@@ -500,12 +496,7 @@ impl Peer {
     ///
     /// # Errors
     /// This site has received a snapshot itself meanwhile. The link ends, and the transfer begins again later.
-    pub(crate) fn send_snapshot(
-        &mut self,
-        name: NodeName,
-        room: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), Reason> {
+    pub(crate) fn send_snapshot(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) -> Result<(), Reason> {
         if matches!(self.transfer, Transfer::Wanted) {
             self.snapshot_until = Some(cx.wal.end());
         }
@@ -516,7 +507,7 @@ impl Peer {
             Transfer::Wanted => {
                 // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames of the WAL.
                 self.snapshot_version = cx.store.version();
-                cx.send(name, &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())));
+                cx.send(to, &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())));
                 self.transfer = Transfer::Chunk(Cursor::default(), cx.store.id(), cx.store.flushes());
             }
             Transfer::Chunk(_, source, _) if source != cx.store.id() => {
@@ -526,10 +517,10 @@ impl Peer {
             Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => self.transfer = Transfer::Wanted,
             Transfer::Chunk(from, source, flushes) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, room);
-                cx.send(name, &Message::SnapshotChunk(Bytes::new(&chunk)));
+                cx.send(to, &Message::SnapshotChunk(Bytes::new(&chunk)));
                 self.transfer = next.map_or(Transfer::None, |next| Transfer::Chunk(next, source, flushes));
                 if next.is_none() {
-                    cx.send(name, &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))));
+                    cx.send(to, &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))));
                 }
             }
         }
@@ -540,12 +531,6 @@ impl Peer {
     pub(crate) fn forget_snapshot(&mut self) {
         self.snapshot_version = VersionVector::default();
         self.snapshot_until = None;
-    }
-
-    /// Notes that no other site can supply what the site lacks, so that it gets a snapshot without the usual wait.
-    pub(crate) fn hasten_snapshot(&mut self) {
-        self.forget_snapshot();
-        self.gap = Some(0);
     }
 
     /// Returns the first position of the WAL that the site can need.

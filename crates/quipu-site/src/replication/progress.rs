@@ -69,19 +69,13 @@ struct Lacked {
 }
 
 impl Progress {
-    /// Records the version that the peer reports at the time `now`, in milliseconds. `incarnation` is the id that it writes
+    /// Records the version that the peer reports at the time `now`, in milliseconds. `peer` is the id that it writes
     /// as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The clock of this site
     /// measures all times, and never goes back.
-    pub(crate) fn note_version(
-        &mut self,
-        incarnation: ReplicaId,
-        version: &VersionVector,
-        arrived: u64,
-        now: u64,
-    ) {
-        if self.incarnation != Some(incarnation) {
+    pub(crate) fn note_version(&mut self, peer: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
+        if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
-            *self = Self { incarnation: Some(incarnation), ..Self::default() };
+            *self = Self { incarnation: Some(peer), ..Self::default() };
         }
         self.arrived = self.arrived.max(arrived);
         if !self.version.includes(version) {
@@ -197,7 +191,7 @@ impl Progress {
             *steps -= 1;
             let at = self.others;
             let Entry { frame, since, next } = wal.read(at).ok_or(Forgotten)?;
-            let is_wanted = frame.incarnation.node != me && !self.has_frame(frame);
+            let is_wanted = frame.incarnation.node != me && self.lacks(&(frame.incarnation, frame.last));
             if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER {
                 break;
             }
@@ -211,7 +205,7 @@ impl Progress {
             let at = self.own;
             let Entry { frame, next, .. } = wal.read(at).ok_or(Forgotten)?;
             self.own = next;
-            if frame.incarnation.node == me && !self.has_frame(frame) {
+            if frame.incarnation.node == me && self.lacks(&(frame.incarnation, frame.last)) {
                 return Ok(wal.read(at).map(|entry| entry.frame));
             }
         }
@@ -228,7 +222,7 @@ impl Progress {
             return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
         }
         let Entry { frame, next, .. } = wal.read(position).ok_or(Forgotten)?;
-        if self.has_frame(frame) {
+        if !self.lacks(&(frame.incarnation, frame.last)) {
             return Ok(Some(next));
         }
         // The WAL holds only valid frames.
@@ -255,10 +249,6 @@ impl Progress {
 
     fn lacks(&self, (incarnation, number): &(ReplicaId, u64)) -> bool {
         self.version.of(*incarnation) < *number
-    }
-
-    fn has_frame(&self, frame: &Frame) -> bool {
-        self.version.of(frame.incarnation) >= frame.last
     }
 }
 

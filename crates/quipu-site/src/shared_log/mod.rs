@@ -40,7 +40,7 @@ use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use keepalive::Keepalives;
 use loss::Loss;
-use parts::{Assembled, Incoming, Outgoing};
+use parts::{Incoming, Orphan, Outgoing};
 use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
@@ -152,7 +152,6 @@ struct Newest {
 }
 
 impl SharedLog {
-    /// Receives a reply of the engine.
     pub(crate) fn receive(
         &mut self,
         reply: EngineReply<'_>,
@@ -459,15 +458,12 @@ impl SharedLog {
         self.read = Mark { position: stored.position, checksum: Some(checksum) };
         self.keepalives.note_site(stored.site, cx.store.now());
         self.saver.note_message(stored.message.len());
-        match self.incoming.add(stored, cx.now.steady) {
-            Assembled::Content(content) => return Some(content),
-            Assembled::Incomplete => {}
-            Assembled::Orphan => self.loss.note_removed(stored.position),
-        }
-        None
+        self.incoming.add(stored, cx.now.steady).unwrap_or_else(|Orphan| {
+            self.loss.note_removed(stored.position);
+            None
+        })
     }
 
-    /// Applies the frames of a content.
     fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
         let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::damaged)?;
         self.check_cluster(head.cluster, cx.store)?;
@@ -615,10 +611,9 @@ impl SharedLog {
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| DAMAGED)?;
                 let store = self.loading.take().ok_or(DAMAGED)?;
-                let position =
-                    self.newest.as_ref().map(|newest| newest.position).filter(|_| !self.is_snapshot_ahead);
-                self.read =
-                    position.map(|position| Mark { position, checksum: self.checksum }).unwrap_or_default();
+                let newest = self.newest.as_ref().filter(|_| !self.is_snapshot_ahead);
+                let mark = newest.map(|newest| Mark { position: newest.position, checksum: self.checksum });
+                self.read = mark.unwrap_or_default();
                 self.incoming = Incoming::default();
                 if !snapshots.install(*store, target, peers, cx) {
                     return Err(DIVERGED.to_owned());

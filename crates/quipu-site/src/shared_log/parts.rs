@@ -100,33 +100,28 @@ impl Outgoing {
 #[derive(Default)]
 pub(super) struct Incoming(BTreeMap<NodeName, (u64, Vec<u8>)>);
 
-/// The result of reading a message.
-pub(super) enum Assembled {
-    Content(Vec<u8>),
-    /// The content has further parts.
-    Incomplete,
-    /// The beginning of the content is missing.
-    Orphan,
-}
+/// The error for a part of a content whose beginning is missing.
+pub(super) struct Orphan;
 
 impl Incoming {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Assembled {
-        let Some((flags, part)) = stored.message.split_first() else { return Assembled::Incomplete };
+    /// Returns the content that a message completes, or `None` if that has further parts.
+    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Result<Option<Vec<u8>>, Orphan> {
+        let Some((flags, part)) = stored.message.split_first() else { return Ok(None) };
         let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
             Some((_, content)) => content,
-            None => return Assembled::Orphan,
+            None => return Err(Orphan),
         };
         content.extend_from_slice(part);
         if flags & LAST != 0 {
-            return Assembled::Content(content);
+            return Ok(Some(content));
         }
         self.0.insert(stored.site, (now, content));
-        Assembled::Incomplete
+        Ok(None)
     }
 
     /// Restarts the timeouts, after a time in which nothing could be read.

@@ -40,8 +40,7 @@ struct Saving {
     mark: Mark,
     version: VersionVector,
     /// The incarnation of the store, and how often it had been flushed. If one changes, the snapshot begins again.
-    incarnation: ReplicaId,
-    flushes: u64,
+    source: (ReplicaId, u64),
     next: Step,
     size: u64,
 }
@@ -103,18 +102,15 @@ impl Saver {
         let saving = self.saving.as_mut()?;
         let (part, next) = match saving.next {
             Step::Ends => return self.end(cx),
-            _ if (saving.incarnation, saving.flushes) != (cx.store.id(), cx.store.flushes()) => {
+            _ if saving.source != (cx.store.id(), cx.store.flushes()) => {
                 self.begin(read, cx);
                 return None;
             }
             Step::Waits(_) => return None,
             Step::Title => {
                 let version = wire::encode(&saving.version);
-                let title = Title {
-                    cluster: members::cluster(cx.store),
-                    mark: saving.mark,
-                    version: Bytes::new(&version),
-                };
+                let cluster = members::cluster(cx.store);
+                let title = Title { cluster, mark: saving.mark, version: Bytes::new(&version) };
                 (postcard::to_allocvec(&title).expect("a title can be encoded"), Step::Head)
             }
             Step::Head => {
@@ -138,14 +134,8 @@ impl Saver {
 
     fn begin(&mut self, mark: Mark, cx: &mut Cx<'_>) {
         cx.commit();
-        self.saving = Some(Saving {
-            mark,
-            version: cx.store.version(),
-            incarnation: cx.store.id(),
-            flushes: cx.store.flushes(),
-            next: Step::Title,
-            size: 0,
-        });
+        let source = (cx.store.id(), cx.store.flushes());
+        self.saving = Some(Saving { mark, version: cx.store.version(), source, next: Step::Title, size: 0 });
         request(EngineRequest::Save(SnapshotStep::Begin), cx);
     }
 
@@ -153,7 +143,7 @@ impl Saver {
         let saving = self.saving.take()?;
         self.is_required = false;
         self.size = saving.size;
-        self.flushes = saving.flushes;
+        self.flushes = saving.source.1;
         if let Some((before, _)) = self.covered.take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER) {
             request(EngineRequest::Trim(before + 1), cx);
         }

@@ -8,10 +8,11 @@ use quipu_crdt::NodeName;
 use quipu_store::{CommandSpec, Database};
 
 use super::Site;
-use crate::home::executor::{self, Guard};
-use crate::home::readiness::HomeState;
-use crate::home::routing::{self, Place};
-use crate::home::{Homes, Withdrawal, escrow, watch};
+use crate::home::executor::{self, Guard, Scope};
+use crate::home::readiness::{HomeState, Sources};
+use crate::home::requests::Withdrawal;
+use crate::home::routing::{self, Call, Place};
+use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task};
 use crate::replica::{Cx, Refusal};
 use crate::wal::Wal;
@@ -37,7 +38,7 @@ impl Site {
         arguments: &[&[u8]],
         reads_here: bool,
     ) -> Place {
-        routing::place(&self.store, database, command, arguments, reads_here)
+        routing::place(&self.store, Call { database, command, arguments }, reads_here)
     }
 
     /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
@@ -57,7 +58,7 @@ impl Site {
         command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> Option<String> {
-        self.homes.readiness.refusal(database, command, arguments, &self.store, &self.replica)
+        self.homes.readiness.refusal(Call { database, command, arguments }, &self.store, &self.replica)
     }
 
     /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.
@@ -85,7 +86,8 @@ impl Site {
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise returns the number of
     /// the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
-        self.homes.wait(task, &mut self.store, &self.replica, &self.peers, now)
+        let Self { store, replica, peers, homes, .. } = self;
+        homes.wait(task, Scope { store, replica, peers, out: &mut Vec::new() }, now)
     }
 
     /// Serves the blocked clients for whom there are elements now.
@@ -126,12 +128,12 @@ impl Site {
 
     /// Sets what users may do. `None` allows everything.
     pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
-        self.homes.executor.set_guard(guard);
+        self.homes.executor.guard = guard;
     }
 
     /// Lowers the limit of the reply to a request that runs here, in bytes.
     pub fn limit_replies(&mut self, bytes: usize) {
-        self.homes.executor.limit_replies(bytes);
+        self.homes.executor.max_reply = Some(bytes);
     }
 
     /// Returns the state of each site that is a home.
@@ -167,7 +169,9 @@ impl Site {
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
         self.take_over(now);
-        self.homes.readiness.hand_over(&mut self.store, &self.replica, &self.peers, now)
+        let is_shared_log_open = self.known_to_shared_log().is_some();
+        let sources = Sources { replica: &self.replica, peers: &self.peers, is_shared_log_open };
+        self.homes.readiness.hand_over(&mut self.store, sources, now)
     }
 
     /// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.

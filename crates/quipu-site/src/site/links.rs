@@ -1,13 +1,12 @@
 //! Links: their beginning and end, what they send, and the part that each received message goes to.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::OLDEST;
+use quipu_store::{OLDEST, Store};
 
-use super::Site;
+use super::{Io, Site};
 use crate::clock::READINGS;
-use crate::home::escrow::Demand;
-use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Trust};
-use crate::replica::Cx;
+use crate::home::escrow::{self, Demand};
+use crate::protocol::{Effect, Hello, Message, Reading, Reason, Trust};
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -105,17 +104,10 @@ impl Site {
     }
 
     /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
-    pub(super) fn send(
-        &mut self,
-        name: NodeName,
-        room: usize,
-        wal: &mut dyn Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), Reason> {
+    pub(super) fn send(&mut self, name: NodeName, room: usize, io: &mut Io<'_>) -> Result<(), Reason> {
         let takes_readings = self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
         let Self { store, replica, peers, snapshots, homes, .. } = self;
-        let cx = &mut Cx { store, replica, wal, now, out };
+        let cx = &mut io.cx(store, replica);
         if takes_readings && let Some(reading) = cx.replica.clock.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
         }
@@ -126,7 +118,7 @@ impl Site {
         if peer.gets_snapshot() {
             return peer.send_snapshot(name, room, cx);
         }
-        if may_request_snapshot && cx.replica.requests_snapshot(peer.reported(), now) {
+        if may_request_snapshot && cx.replica.requests_snapshot(peer.reported(), cx.now) {
             cx.send(name, &Message::Stuck);
         }
         peer.send_heartbeat(name, &version, cx);
@@ -143,22 +135,14 @@ impl Site {
         Ok(())
     }
 
-    /// Receives a message of a linked site.
-    pub(super) fn receive(
-        &mut self,
-        name: NodeName,
-        message: &[u8],
-        wal: &mut dyn Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), Reason> {
+    pub(super) fn receive(&mut self, name: NodeName, message: &[u8], io: &mut Io<'_>) -> Result<(), Reason> {
         let decode = |version: &[u8]| wire::decode(version).map_err(Reason::damaged);
         let Self { store, replica, peers, snapshots, homes, .. } = self;
-        let cx = &mut Cx { store, replica, wal, now, out };
+        let cx = &mut io.cx(store, replica);
         match Message::decode(message).ok_or(()).map_err(Reason::damaged)? {
             Message::Heartbeat { incarnation, version, time, sent, arrived } => {
                 let heartbeat = Heartbeat { incarnation, version: decode(version)?, time, sent, arrived };
-                self.receive_heartbeat(name, heartbeat, wal, now, out);
+                self.receive_heartbeat(name, heartbeat, io);
             }
             Message::Frame(frame) => cx.learn(frame.to_vec())?,
             Message::Absent { time, members } => peers.update(name, |peer| peer.note_absent(time, &members)),
@@ -169,12 +153,11 @@ impl Site {
                 }
             }),
             Message::Published { channel, payload } => {
-                out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
+                cx.out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
             }
             Message::Subscribers(counts) => {
-                let counts =
-                    counts.into_iter().map(|(is_pattern, name, count)| (is_pattern, name.to_vec(), count));
-                out.push(Effect::Subscribers(name, counts.collect()));
+                let counts = counts.iter().map(|&(is_pattern, name, n)| (is_pattern, name.to_vec(), n));
+                cx.out.push(Effect::Subscribers(name, counts.collect()));
             }
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
@@ -189,29 +172,24 @@ impl Site {
                 }
             }
             Message::EscrowRequest { stock, number, needed, more } => {
-                homes.receive_demand(name, stock, Demand { number, needed, more }, cx);
+                escrow::grant(name, stock, Demand { number, needed, more }, &homes.blocked.buyers(stock), cx);
             }
             Message::EscrowGrant { stock, number, version } => {
                 homes.escrow.note_grant(name, stock, number, decode(version)?);
             }
             Message::SnapshotHead(head) => {
-                snapshots.receive_head(name, head, peers, cx).map_err(Reason::damaged)?;
+                let (incarnation, seed) = cx.new_incarnation();
+                let store = Store::restore(incarnation, seed, head).map_err(Reason::damaged)?;
+                snapshots.receive_head(name, store, peers);
             }
-            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk).map_err(Reason::damaged)?,
+            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk)?,
             Message::SnapshotEnd(version) => snapshots.receive_end(name, decode(version)?, peers, cx)?,
         }
         self.open_if_complete();
         Ok(())
     }
 
-    fn receive_heartbeat(
-        &mut self,
-        name: NodeName,
-        heartbeat: Heartbeat,
-        wal: &mut dyn Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) {
+    fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, io: &mut Io<'_>) {
         // A site that sends no readings always uses its host clock.
         if self.exchanges_readings(name) == Some(false) {
             let Heartbeat { time, sent, arrived: echo, .. } = heartbeat;
@@ -219,8 +197,7 @@ impl Site {
             self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
         }
         self.homes.readiness.note_heartbeat(name, &heartbeat, &self.store);
-        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
-        self.peers.receive_heartbeat(name, heartbeat, cx);
+        self.peers.receive_heartbeat(name, heartbeat, &mut io.cx(&mut self.store, &mut self.replica));
     }
 
     /// Returns whether both this site and a known peer have a release with clock readings.

@@ -57,6 +57,19 @@ impl From<Store> for Opened {
     }
 }
 
+/// What the world provides for one step.
+struct Io<'a> {
+    wal: &'a mut dyn Wal,
+    now: Now,
+    out: &'a mut Vec<Effect>,
+}
+
+impl Io<'_> {
+    fn cx<'a>(&'a mut self, store: &'a mut Store, replica: &'a mut Replica) -> Cx<'a> {
+        Cx { store, replica, wal: self.wal, now: self.now, out: self.out }
+    }
+}
+
 impl Site {
     /// Creates the site after its directory was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
     /// client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author lacked what the snapshot has.
@@ -83,10 +96,10 @@ impl Site {
 
     /// Takes an event, and adds its effects to `out`.
     pub fn step(&mut self, input: Input<'_>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let now = self.read_clock(now);
-        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        let io = &mut Io { wal, now: self.read_clock(now), out };
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
         match input {
-            Input::Tick => self.tick(wal, now, out),
+            Input::Tick => self.tick(io),
             Input::SnapshotRoom => self.snapshots.save_chunk(&mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.note_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
@@ -95,16 +108,16 @@ impl Site {
                 if let Some(shared_log) = &mut self.shared_log {
                     shared_log.receive(reply, &mut self.snapshots, &mut self.peers, cx);
                 }
-                self.serve_requests(wal, now, out);
+                self.serve_requests(io);
             }
             Input::Received(name, message) => {
-                let result = self.receive(name, message, wal, now, out);
-                self.serve_requests(wal, now, out);
-                out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                let result = self.receive(name, message, io);
+                self.serve_requests(io);
+                io.out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
             }
             Input::Room(name, room) => {
-                let result = self.send(name, room, wal, now, out);
-                out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                let result = self.send(name, room, io);
+                io.out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
             }
         }
     }
@@ -200,19 +213,19 @@ impl Site {
         self.shared_log.as_ref().is_some_and(SharedLog::has_gap)
     }
 
-    fn tick(&mut self, wal: &mut dyn Wal, now: Now, out: &mut Vec<Effect>) {
-        self.store.set_time(now.wall);
+    fn tick(&mut self, io: &mut Io<'_>) {
+        self.store.set_time(io.now.wall);
         self.open_if_complete();
         self.replica.register(&mut self.store);
-        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.commit();
         cx.free_stuck_at_start();
         self.snapshots.save_if_due(&mut self.peers, cx);
         let others = members::others(cx.store);
         self.tick_clock(&others);
-        self.maintain(&others, wal, now, out);
-        self.serve_requests(wal, now, out);
-        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        self.maintain(&others, io);
+        self.serve_requests(io);
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
         if let Some(shared_log) = &mut self.shared_log {
             shared_log.tick(&self.peers, cx);
         }
@@ -220,51 +233,43 @@ impl Site {
     }
 
     /// Does the periodic work that depends on the other members.
-    fn maintain(&mut self, others: &[NodeName], wal: &mut dyn Wal, now: Now, out: &mut Vec<Effect>) {
+    fn maintain(&mut self, others: &[NodeName], io: &mut Io<'_>) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
         let Self { store, replica, peers, snapshots, shared_log, homes, membership, missing_values } = self;
-        let cx = &mut Cx { store, replica, wal, now, out };
+        let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
+        let releasable = shared_log.as_mut().map_or(u64::MAX, |log| log.needed(cx)).min(snapshots.newest());
         if let Some(shared_log) = shared_log.as_mut().filter(|_| cx.replica.only_reads()) {
             homes.readiness.note_read_only();
             maintenance::collect_read_only(others, cx);
-            maintenance::trim_wal(snapshots.newest(), others, peers, Some(shared_log), cx);
+            cx.out.push(Effect::DropWalBefore(releasable));
             missing_values.request(peers, cx);
             // There may be no message to wait for.
             return shared_log.open_if_caught_up(cx);
         }
         membership.update(others, peers, cx);
-        maintenance::trim_wal(snapshots.newest(), others, peers, shared_log.as_mut(), cx);
+        maintenance::trim_wal(releasable, others, peers, cx);
         maintenance::collect_garbage(others, peers, cx);
-        homes.readiness.check(
-            others,
-            cx.store,
-            Sources { replica: cx.replica, peers, is_shared_log_open },
-            now,
-        );
-        homes.readiness.reduce_lag(cx.store, now);
-        expiry::expire(cx.store, peers, shared_log.as_ref(), now);
+        let sources = Sources { replica: cx.replica, peers, is_shared_log_open };
+        homes.readiness.check(others, cx.store, sources, cx.now);
+        homes.readiness.reduce_lag(cx.store, cx.now);
+        expiry::expire(cx.store, peers, shared_log.as_ref(), cx.now);
         expiry::announce_absence(peers, shared_log.as_ref(), cx);
         missing_values.request(peers, cx);
         membership.dial(peers, cx);
     }
 
-    fn serve_requests(&mut self, wal: &mut dyn Wal, now: Now, out: &mut Vec<Effect>) {
-        self.take_over(now);
-        self.homes.serve(
-            &self.peers,
-            &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out },
-        );
+    fn serve_requests(&mut self, io: &mut Io<'_>) {
+        self.take_over(io.now);
+        self.homes.serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
     }
 
-    /// Takes the homes that other sites have handed over.
     fn take_over(&mut self, now: Now) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
         let sources = Sources { replica: &self.replica, peers: &self.peers, is_shared_log_open };
         self.homes.readiness.take_over(&mut self.store, sources, now);
     }
 
-    /// Lets clients use content that came from another site, once it is complete.
     fn open_if_complete(&mut self) {
         if !self.shared_log.as_ref().is_some_and(SharedLog::is_incomplete) {
             self.snapshots.open_if_complete(&mut self.store, &mut self.replica);
@@ -318,12 +323,10 @@ impl Site {
     }
 
     fn tick_clock(&mut self, others: &[NodeName]) {
-        let is_member = !self.only_reads();
-        if self.replica.clock.set_members(if is_member { others.len() } else { 0 }) {
+        if self.replica.clock.set_members(if self.only_reads() { 0 } else { others.len() }) {
             self.membership.dial_soon();
         }
-        let is_new = is_member && self.is_loading();
-        if let Some(due) = self.replica.clock.tick(is_new) {
+        if let Some(due) = self.replica.clock.tick(self.is_loading() && !self.only_reads()) {
             self.decide_time(due);
         }
     }
@@ -367,8 +370,7 @@ impl Site {
             }
         }
         let own = replica.clock.state().error.map(|_| store.id().node);
-        store.peers.note_wrong_clocks(
-            peers.linked_names().filter(|name| !replica.clock.is_right(*name)).chain(own).collect(),
-        );
+        let wrong = peers.linked_names().filter(|name| !replica.clock.is_right(*name));
+        store.peers.note_wrong_clocks(wrong.chain(own).collect());
     }
 }

@@ -9,7 +9,7 @@ mod rejoin;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, VersionVector};
-use quipu_store::{Cursor, FrameError, Store};
+use quipu_store::{Cursor, Store};
 
 use crate::protocol::{Effect, Reason, SnapshotStep};
 use crate::replica::{Cx, Replica, members};
@@ -51,7 +51,6 @@ impl Snapshots {
         self.is_requested = true;
     }
 
-    /// Begins to save a snapshot if it is time.
     pub(crate) fn save_if_due(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         // The WAL may become as large as the snapshot, so that snapshots of much content are rare.
         let is_long =
@@ -66,7 +65,6 @@ impl Snapshots {
         }
     }
 
-    /// Saves the next chunk of the unfinished snapshot.
     pub(crate) fn save_chunk(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         let Some((position, from)) = self.unfinished else { return };
         cx.commit();
@@ -91,23 +89,17 @@ impl Snapshots {
         }
     }
 
-    pub(crate) fn receive_head(
-        &mut self,
-        name: NodeName,
-        head: &[u8],
-        peers: &Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), FrameError> {
-        let (incarnation, seed) = cx.new_incarnation();
-        let store = Store::restore(incarnation, seed, head)?;
+    /// Begins to receive a snapshot into the store that its head has made.
+    pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
         if peers.get(name).is_some() {
             self.incoming.insert(name, Box::new(store));
         }
-        Ok(())
     }
 
-    pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), FrameError> {
-        self.incoming.get_mut(&name).map_or(Ok(()), |snapshot| snapshot.add_chunk(chunk))
+    pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), Reason> {
+        self.incoming
+            .get_mut(&name)
+            .map_or(Ok(()), |snapshot| snapshot.add_chunk(chunk).map_err(Reason::damaged))
     }
 
     /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its content is valid from

@@ -90,7 +90,7 @@ impl Rejoin {
         }
         cx.retry_buffered();
         // Every site needs the merged snapshot, whatever it has received before.
-        peers.update_all(Peer::hasten_snapshot);
+        peers.hasten_snapshots();
         true
     }
 
@@ -101,14 +101,13 @@ impl Rejoin {
     /// Notes that a site's snapshot has replaced the content.
     pub(super) fn accept(&mut self, name: NodeName) {
         self.needs_merge = None;
-        self.links
-            .entry(name)
-            .and_modify(|link| *link = Negotiation { theirs: link.theirs, ..Negotiation::default() });
+        if let Some(link) = self.links.get_mut(&name) {
+            *link = Negotiation { theirs: link.theirs, ..Negotiation::default() };
+        }
         // The earlier refusals were about other content.
-        self.links
-            .values_mut()
-            .filter_map(|link| link.refused.as_mut())
-            .for_each(|refused| refused.ours = None);
+        for refused in self.links.values_mut().filter_map(|link| link.refused.as_mut()) {
+            refused.ours = None;
+        }
     }
 
     /// Notes that a site's snapshot with the version `target` lacks a part of the content.
@@ -169,11 +168,9 @@ impl Rejoin {
         }
     }
 
-    /// Receives the state of a peer.
     pub(crate) fn receive(&mut self, name: NodeName, state: Divergence, peers: &mut Peers) {
-        let Some(link) = self.links.get_mut(&name).filter(|link| link.theirs.sent <= state.sent) else {
-            return;
-        };
+        let link = self.links.get_mut(&name);
+        let Some(link) = link.filter(|link| link.theirs.sent <= state.sent) else { return };
         link.theirs = state;
         if let Some(peer) = peers.get_mut(name).filter(|peer| state.wants_snapshot && !peer.gets_snapshot()) {
             peer.forget_snapshot();
@@ -212,14 +209,12 @@ impl Rejoin {
 
     /// Returns true if a peer's WAL or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
     fn has_other_source(&self, version: &VersionVector, peers: &Peers) -> bool {
-        peers.linked().filter(|(name, _)| self.diverged(peers).all(|other| other != *name)).any(
-            |(_, peer)| {
-                let mut changes = self.refusals(peers).flat_map(|(_, refused)| refused.target.iter());
-                let has_more =
-                    |(author, last): (_, u64)| last.min(peer.reported().of(author)) > version.of(author);
-                peer.arrived() == 0 || changes.any(has_more)
-            },
-        )
+        let mut sources = peers.linked().filter(|(name, _)| self.diverged(peers).all(|other| other != *name));
+        sources.any(|(_, peer)| {
+            let mut changes = self.refusals(peers).flat_map(|(_, refused)| refused.target.iter());
+            let has_more = |(author, last)| peer.reported().of(author).min(last) > version.of(author);
+            peer.arrived() == 0 || changes.any(has_more)
+        })
     }
 
     /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
@@ -229,9 +224,8 @@ impl Rejoin {
         let state = |name| self.state_of(name, peers).unwrap_or_default();
         let goes_first =
             |name: &NodeName| state(*name).is_merging || *name > cx.name() && state(*name).needs_merge;
-        self.diverged(peers)
-            .find(|name| state(*name).needs_merge)
-            .filter(|_| !self.links.keys().any(goes_first))
+        let partner = self.diverged(peers).find(|name| state(*name).needs_merge);
+        partner.filter(|_| !self.links.keys().any(goes_first))
     }
 
     /// Returns the state of a linked site, unless it is outdated.

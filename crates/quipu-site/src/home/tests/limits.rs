@@ -1,8 +1,6 @@
 //! Replies, requests and results have limits in bytes.
 
-use super::pair::{PARIS, Pair, TOKYO, transaction};
-use crate::Task;
-use crate::testing::task;
+use super::*;
 
 /// Returns two sites with limits of 10 kB, and a string of 4 kB under `k`.
 fn limited() -> Pair {
@@ -71,10 +69,8 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
         pair.ask(large.clone());
     }
     assert!(!pair.sites[TOKYO].has_room_for(&large));
-    assert_eq!(
-        pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now),
-        Ok(crate::home::executor::error(Task::NO_ROOM))
-    );
+    let refusal = crate::home::executor::error(Task::NO_ROOM);
+    assert_eq!(pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now), Ok(refusal));
     pair.exchange();
     assert!(pair.sites[TOKYO].has_room_for(&large) && pair.answers.len() == 2);
 }

@@ -3,15 +3,15 @@
 use quipu_store::HOMES;
 use serde_bytes::ByteBuf;
 
-use super::pair::{PARIS, Pair, TOKYO, transaction};
+use super::*;
 use crate::home::watch::is_digest;
-use crate::{Input, Task};
 
-/// Returns two sites with a large hash under `k`.
-fn with_hash(mut pair: Pair) -> Pair {
+/// Returns two sites with a large hash under `k`, and an update of it.
+fn with_hash(mut pair: Pair) -> (Pair, Task) {
     (0..200).for_each(|field| _ = pair.call(PARIS, &format!("HSET k {field} v")));
     pair.pass(200);
-    pair
+    let task = update(&mut pair);
+    (pair, task)
 }
 
 /// Returns a transaction of tokyo that watches `k`.
@@ -55,8 +55,7 @@ fn a_change_at_the_home_that_the_client_has_not_seen_ends_its_transaction() {
         ("FLUSHALL", "null"),
         ("SWAPDB 0 1", "null"),
     ] {
-        let mut pair = with_hash(Pair::new());
-        let task = update(&mut pair);
+        let (mut pair, task) = with_hash(Pair::new());
         pair.call(PARIS, line);
         assert_eq!(pair.forward(task), reply, "{line}");
     }
@@ -64,7 +63,7 @@ fn a_change_at_the_home_that_the_client_has_not_seen_ends_its_transaction() {
 
 #[test]
 fn of_two_transactions_with_the_same_version_one_runs() {
-    let mut pair = with_hash(Pair::new());
+    let (mut pair, _) = with_hash(Pair::new());
     let task = Task { commands: transaction(&["HINCRBY k n 1"]).commands, ..update(&mut pair) };
     let first = pair.ask(task.clone());
     assert_eq!([pair.forward(task), pair.answer(TOKYO, first).unwrap()], ["null", "[1]"]);
@@ -72,8 +71,7 @@ fn of_two_transactions_with_the_same_version_one_runs() {
 
 #[test]
 fn a_change_that_arrives_before_the_request_leaves_ends_the_transaction() {
-    let mut pair = with_hash(Pair::new());
-    let task = update(&mut pair);
+    let (mut pair, task) = with_hash(Pair::new());
     let number = pair.ask(task);
     drop(pair.send(TOKYO));
     pair.call(PARIS, "HSET k 0 w");
@@ -83,7 +81,7 @@ fn a_change_that_arrives_before_the_request_leaves_ends_the_transaction() {
 
 #[test]
 fn a_key_that_has_expired_at_the_home_has_changed() {
-    let mut pair = with_hash(Pair::new());
+    let (mut pair, _) = with_hash(Pair::new());
     pair.call(PARIS, "PEXPIRE k 50");
     pair.exchange();
     let task = update(&mut pair);
@@ -94,8 +92,7 @@ fn a_key_that_has_expired_at_the_home_has_changed() {
 #[test]
 fn a_site_that_becomes_the_home_compares_its_own_keys() {
     for (line, reply) in [("SET other v", "[1]"), ("HSET k 0 w", "null")] {
-        let mut pair = with_hash(Pair::new());
-        let task = update(&mut pair);
+        let (mut pair, task) = with_hash(Pair::new());
         let number = pair.ask(task);
         pair.call(PARIS, line);
         pair.sites[PARIS].store.set_home(b"", "tokyo", true);
@@ -107,7 +104,7 @@ fn a_site_that_becomes_the_home_compares_its_own_keys() {
 
 #[test]
 fn a_home_of_an_earlier_release_gets_a_digest() {
-    let mut pair = with_hash(Pair::with_format(HOMES));
+    let (mut pair, _) = with_hash(Pair::with_format(HOMES));
     assert!(is_digest(&pair.sites[TOKYO].watch_digest(b"k")));
     let task = update(&mut pair);
     assert_eq!(pair.forward(task), "[1]");
@@ -116,8 +113,7 @@ fn a_home_of_an_earlier_release_gets_a_digest() {
 #[test]
 fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
     for (line, reply) in [("INCR other", "[1]"), ("HSET k 0 w", "null")] {
-        let mut pair = with_hash(Pair::new());
-        let task = update(&mut pair);
+        let (mut pair, task) = with_hash(Pair::new());
         let number = pair.ask(task);
         let late = pair.send(TOKYO);
         pair.call(PARIS, line);

@@ -5,6 +5,7 @@ use crate::testing::Host;
 use crate::{Effect, Input, MemoryWal, Wal};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
+const HALVES: fn(usize, usize) -> bool = |one, other| one % 2 == other % 2;
 
 /// Sites whose WALs keep only what their members need.
 struct Cluster {
@@ -20,17 +21,11 @@ impl Cluster {
         Self { sites, rng: fastrand::Rng::with_seed(seed), now: 1, merges: 0 }
     }
 
-    fn call(&mut self, at: usize, line: &str) -> Reply {
-        self.sites[at].call(line)
-    }
-
     fn step(&mut self, at: usize, input: Input<'_>) {
         let index = |name: NodeName| NAMES.iter().position(|other| *other == name.as_str()).unwrap();
         for effect in self.sites[at].at(self.now).step_and_save(input) {
             match effect {
-                Effect::Send(to, message) => {
-                    self.step(index(to), Input::Received(NAMES[at].into(), &message));
-                }
+                Effect::Send(to, bytes) => self.step(index(to), Input::Received(NAMES[at].into(), &bytes)),
                 Effect::Unlink(name, reason) => {
                     assert!(!reason.is_for_both, "{}", reason.text);
                     self.unlink(at, index(name));
@@ -54,7 +49,7 @@ impl Cluster {
             self.now += 50;
             let at = self.rng.usize(..count);
             if writes && !self.sites[at].is_loading() {
-                self.call(at, "INCR n");
+                self.sites[at].call("INCR n");
                 increments += 1;
             }
             self.step(at, Input::Tick);
@@ -81,28 +76,26 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
         let mut cluster = Cluster::new(count, seed as u64);
         let mut increments = cluster.run(20, |_, _| true, true);
         cluster.run(20, |_, _| true, false);
-        let halves = |one: usize, other: usize| one % 2 == other % 2;
-        increments += cluster.run(10, halves, true);
+        increments += cluster.run(10, HALVES, true);
         for at in 0..count {
-            for other in (0..count).filter(|other| !halves(at, *other)) {
+            for other in (0..count).filter(|other| !HALVES(at, *other)) {
                 cluster.sites[at].forget(NAMES[other]).unwrap();
             }
-            cluster.call(at, &format!("DEL paris{at}"));
-            cluster.call(at, &format!("SADD set {at}"));
+            cluster.sites[at].call(&format!("DEL paris{at}"));
+            cluster.sites[at].call(&format!("SADD set {at}"));
         }
-        cluster.run(20, halves, false);
+        cluster.run(20, HALVES, false);
         for host in &mut cluster.sites {
             host.wal.memory = MemoryWal { begin: host.wal.end(), frames: Vec::new() };
         }
         increments += cluster.run(150, |_, _| true, true);
         cluster.run(100, |_, _| true, false);
         assert_eq!(cluster.merges, 1, "seed {seed}");
-        for at in 0..count {
-            let site = &mut cluster.sites[at];
+        for site in &mut cluster.sites {
             assert_eq!((site.is_loading(), site.members().len()), (false, count), "seed {seed}");
             assert_eq!((site.store.has(b"paris0"), site.store.has(b"paris1")), (false, false));
-            assert_eq!(cluster.call(at, "GET n"), Reply::Bulk(increments.to_string().into()), "seed {seed}");
-            assert_eq!(cluster.call(at, "SCARD set"), Reply::Integer(count.try_into().unwrap()));
+            assert_eq!(site.call("GET n"), Reply::Bulk(increments.to_string().into()), "seed {seed}");
+            assert_eq!(site.call("SCARD set"), Reply::Integer(count.try_into().unwrap()));
         }
     }
 }
@@ -112,9 +105,8 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
 fn sites_do_not_merge_while_a_member_may_have_the_frames() {
     let mut cluster = Cluster::new(4, 1);
     cluster.run(20, |_, _| true, false);
-    let halves = |one: usize, other: usize| one % 2 == other % 2;
-    let increments = cluster.run(10, halves, true);
-    cluster.run(20, halves, false);
+    let increments = cluster.run(10, HALVES, true);
+    cluster.run(20, HALVES, false);
     for host in &mut cluster.sites[2..] {
         host.wal.memory = MemoryWal { begin: host.wal.end(), frames: Vec::new() };
     }
@@ -122,7 +114,7 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
     assert!(cluster.sites[3].snapshots.rejoin.diverged(&cluster.sites[3].peers).eq(["oslo".into()]));
     cluster.run(50, |_, _| true, false);
     assert_eq!(cluster.merges, 0);
-    for at in 0..NAMES.len() {
-        assert_eq!(cluster.call(at, "GET n"), Reply::Bulk(increments.to_string().into()));
+    for site in &mut cluster.sites {
+        assert_eq!(site.call("GET n"), Reply::Bulk(increments.to_string().into()));
     }
 }
