@@ -31,31 +31,24 @@ pub fn count_keys(store: &mut Store, database: Database) -> usize {
 }
 
 pub(crate) fn flushall(store: &mut Store, mode: Args<'_>, out: &mut dyn Output) -> Result {
-    check_mode(mode)?;
-    if !store.flush() {
-        clear_all(store, None);
-    }
-    store.tracking.note_all();
-    reply(out, OK)
+    flush(store, None, mode, out)
 }
 
 pub(crate) fn flushdb(store: &mut Store, database: Database, mode: Args<'_>, out: &mut dyn Output) -> Result {
-    check_mode(mode)?;
+    flush(store, Some(database), mode, out)
+}
 
-    let is_alone = store.len() == store.len_of(database);
-    if !(is_alone && store.flush()) {
-        clear_all(store, Some(database.place()));
+/// Removes the keys of one database, or of all. This is one change if no other keys must stay.
+fn flush(store: &mut Store, database: Option<Database>, mode: Args<'_>, out: &mut dyn Output) -> Result {
+    if mode.len() > 1 || !mode.iter().all(|mode| is(mode, "async") || is(mode, "sync")) {
+        return Err(ErrorReply::SYNTAX);
+    }
+    let is_all = database.is_none_or(|database| store.len() == store.len_of(database));
+    if !(is_all && store.flush()) {
+        clear_all(store, database.map(Database::place));
     }
     store.tracking.note_all();
     reply(out, OK)
-}
-
-fn check_mode(mode: Args<'_>) -> Result {
-    match mode {
-        [] => Ok(()),
-        [mode] if is(mode, "async") || is(mode, "sync") => Ok(()),
-        _ => Err(ErrorReply::SYNTAX),
-    }
 }
 
 /// Removes the keys at one place, or at all, one after the other.

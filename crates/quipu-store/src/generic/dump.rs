@@ -112,7 +112,8 @@ fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
     let mut parsed = RestoreOptions::default();
     let mut options = OptionParser(args);
     while options.has_more() {
-        let (has_idle, has_frequency) = (parsed.idle.is_some(), parsed.frequency.is_some());
+        let has_idle = parsed.idle.is_some();
+        let has_frequency = parsed.frequency.is_some();
         match () {
             () if options.flag("replace") => parsed.replaces = true,
             () if options.flag("absttl") => parsed.is_absolute = true,
@@ -135,7 +136,7 @@ mod tests {
 
     use super::*;
     use crate::Reply;
-    use crate::testing::{call, say, store};
+    use crate::testing::{bulk, call, ok, pair, say, say_all, store, store_at};
 
     fn payload(store: &mut Store, key: &str) -> Vec<u8> {
         match say(store, &format!("DUMP {key}")) {
@@ -146,8 +147,7 @@ mod tests {
 
     /// Copies a key to another store with `DUMP` and `RESTORE`.
     fn transfer(from: &mut Store, to: &mut Store, key: &str) {
-        let reply = call(to, &[b"RESTORE", key.as_bytes(), b"0", &payload(from, key)]);
-        assert_eq!(reply, Reply::Status("OK".into()));
+        assert_eq!(call(to, &[b"RESTORE", key.as_bytes(), b"0", &payload(from, key)]), ok());
     }
 
     /// A key of each type, and a command that reads it.
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn every_type_is_restored_at_another_server() {
-        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+        let [mut paris, mut tokyo] = pair();
         let long = "x".repeat(20_000);
         let large = (0..300).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
         let more = [(format!("SET long {long}"), "GET long"), (format!("SADD large {large}"), "SCARD large")];
@@ -181,19 +181,10 @@ mod tests {
 
     #[test]
     fn the_groups_of_a_stream_continue_where_they_were() {
-        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
-        for write in [
-            "XADD s 5-1 a 1",
-            "XADD s 5-2 a 2 b 3",
-            "XADD s 5-3 a 4",
-            "XGROUP CREATE s g 0",
-            "XREADGROUP GROUP g c COUNT 2 STREAMS s >",
-            "XACK s g 5-1",
-            "XDEL s 5-3",
-            "XADD s 5-4 a 5",
-        ] {
-            say(&mut paris, write);
-        }
+        let [mut paris, mut tokyo] = pair();
+        say_all(&mut paris, "XADD s 5-1 a 1; XADD s 5-2 a 2 b 3; XADD s 5-3 a 4");
+        say_all(&mut paris, "XGROUP CREATE s g 0; XREADGROUP GROUP g c COUNT 2 STREAMS s >");
+        say_all(&mut paris, "XACK s g 5-1; XDEL s 5-3; XADD s 5-4 a 5");
         transfer(&mut paris, &mut tokyo, "s");
         for read in
             ["XINFO STREAM s FULL", "XPENDING s g", "XREADGROUP GROUP g c STREAMS s >", "XADD s 5-4 a 6"]
@@ -204,10 +195,9 @@ mod tests {
 
     #[test]
     fn what_was_delivered_together_is_restored_together() {
-        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+        let [mut paris, mut tokyo] = pair();
         (1..=200).for_each(|n| _ = say(&mut paris, &format!("XADD s {n}-0 a 1")));
-        say(&mut paris, "XGROUP CREATE s g 0");
-        say(&mut paris, "XREADGROUP GROUP g c STREAMS s >");
+        say_all(&mut paris, "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >");
         transfer(&mut paris, &mut tokyo, "s");
         assert_eq!(say(&mut tokyo, "XPENDING s g"), say(&mut paris, "XPENDING s g"));
         // One change for each entry, and a few for the group.
@@ -216,10 +206,8 @@ mod tests {
 
     #[test]
     fn an_existing_key_is_replaced_on_request_and_may_expire() {
-        let mut store = store("paris", 1);
-        store.set_time(1_000_000);
-        say(&mut store, "SET a new");
-        say(&mut store, "SADD b old");
+        let mut store = store_at("paris", 1, 1_000_000);
+        say_all(&mut store, "SET a new; SADD b old");
         let payload = payload(&mut store, "a");
         let mut restore = |args: &[&[u8]]| {
             let begin: [&[u8]; 4] = [b"RESTORE", b"b", args[0], &payload];
@@ -228,30 +216,24 @@ mod tests {
         };
         let (busy, ..) = restore(&[b"0"]);
         assert_eq!(busy, Reply::Error("BUSYKEY Target key name already exists.".into()));
-        let there = |span| (Reply::Status("OK".into()), Reply::Bulk(b"new".to_vec()), Reply::Integer(span));
+        let there = |span| (ok(), bulk("new"), Reply::Integer(span));
         assert_eq!(restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]), there(500));
         assert_eq!(restore(&[b"1000700", b"absttl", b"replace", b"freq", b"5"]), there(700));
         assert_eq!(restore(&[b"0", b"REPLACE"]), there(-1));
-        assert_eq!(
-            restore(&[b"5", b"REPLACE", b"ABSTTL"]),
-            (Reply::Status("OK".into()), Reply::Null, Reply::Integer(-2))
-        );
+        assert_eq!(restore(&[b"5", b"REPLACE", b"ABSTTL"]), (ok(), Reply::Null, Reply::Integer(-2)));
     }
 
     #[test]
     fn a_key_is_restored_with_its_idle_time_or_frequency() {
-        for (policy, option, read) in [
-            ("noeviction", "IDLETIME", "OBJECT IDLETIME b"),
-            ("allkeys-lru", "IDLETIME", "OBJECT IDLETIME b"),
-            ("allkeys-lfu", "FREQ", "OBJECT FREQ b"),
-        ] {
-            let mut store = store("paris", 1);
-            store.set_time(1_000_000);
+        for (policy, option) in
+            [("noeviction", "IDLETIME"), ("allkeys-lru", "IDLETIME"), ("allkeys-lfu", "FREQ")]
+        {
+            let mut store = store_at("paris", 1, 1_000_000);
             store.set_policy(policy.parse().unwrap(), 5);
             say(&mut store, "SET a 1");
             let payload = payload(&mut store, "a");
             call(&mut store, &[b"RESTORE", b"b", b"0", &payload, option.as_bytes(), b"200"]);
-            assert_eq!(say(&mut store, read), Reply::Integer(200), "{policy}");
+            assert_eq!(say(&mut store, &format!("OBJECT {option} b")), Reply::Integer(200), "{policy}");
         }
     }
 

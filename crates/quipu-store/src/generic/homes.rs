@@ -6,6 +6,7 @@ use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
 use crate::store::Store;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
+const NO_LOCK: &str = "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
 
 /// Returns true if this call moves a home with its consent.
 pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
@@ -16,10 +17,7 @@ pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
 /// one.
 pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
-        [] => {
-            list(store, out);
-            return Ok(());
-        }
+        [] => return reply(out, list(store)),
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
         _ => return Err(ErrorReply::MISUSE),
@@ -41,14 +39,19 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
         return remove(store, prefix, forced);
     }
     let site = if is(site, "none") { "" } else { member(store, site)? };
-    if !(forced || site.is_empty() || store.is_present(site)) {
-        return Err(ErrorReply::new(NOT_LINKED));
-    }
     if !forced {
-        store.peers.check_clock(site)?;
+        check_new_home(store, site)?;
     }
     store.set_home(prefix, site, forced);
     Ok(())
+}
+
+/// Fails unless a site can become a home without force. An empty name stands for no home.
+fn check_new_home(store: &Store, site: &str) -> Result {
+    if !site.is_empty() && !store.is_present(site) {
+        return Err(ErrorReply::new(NOT_LINKED));
+    }
+    store.peers.check_clock(site)
 }
 
 fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
@@ -61,12 +64,8 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if store.format() < REMOVALS {
         return Err("ERR some sites of the cluster run an older Quipu, which cannot remove a home".into());
     }
-    let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
-    if !forced && store.homes.above(prefix).is_some_and(|home| is_away(&home.site)) {
-        return Err(ErrorReply::new(NOT_LINKED));
-    }
-    if let Some(home) = store.homes.above(prefix).filter(|_| !forced) {
-        store.peers.check_clock(&home.site)?;
+    if !forced && let Some(home) = store.homes.above(prefix) {
+        check_new_home(store, &home.site)?;
     }
     store.remove_home(prefix, forced);
     Ok(())
@@ -74,26 +73,19 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
 
 /// `QUIPU.FENCE key`: a number that grows with each holder of a lock.
 pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let key = args[0];
-    match store.fence(key) {
-        Some(number) => out.integer(i64::try_from(number).unwrap_or(i64::MAX)),
-        None if !store.has(key) => out.null(),
-        None => {
-            return Err(ErrorReply::new(
-                "ERR this key is not a lock: only SET with NX or a script writes one, at its home",
-            ));
-        }
+    match store.fence(args[0]) {
+        None if store.has(args[0]) => Err(ErrorReply::new(NO_LOCK)),
+        token => reply(out, token.map(|token| i64::try_from(token).unwrap_or(i64::MAX))),
     }
-    Ok(())
 }
 
-fn list(store: &Store, out: &mut dyn Output) {
-    out.array(store.homes.all().len());
-    for (prefix, home) in store.homes.all() {
-        out.array(2);
-        out.bulk(if prefix.is_empty() { b"*" } else { prefix });
-        out.bulk(if home.site.is_empty() { b"NONE" } else { home.site.as_bytes() });
-    }
+/// Returns each prefix with its home, as `QUIPU.HOME` names them.
+fn list(store: &Store) -> Vec<(&[u8], &str)> {
+    let named = store.homes.all().iter().map(|(prefix, home)| {
+        let prefix: &[u8] = if prefix.is_empty() { b"*" } else { prefix };
+        (prefix, if home.site.is_empty() { "NONE" } else { &home.site })
+    });
+    named.collect()
 }
 
 /// Returns the name of a site, if it is a member.

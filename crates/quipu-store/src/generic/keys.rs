@@ -1,5 +1,7 @@
 //! Commands for keys of any type.
 
+use std::borrow::Cow;
+
 use super::databases::{SAME, name_in};
 use crate::collections::block::ENTRIES;
 use crate::database::Database;
@@ -22,7 +24,7 @@ use crate::types::{AnyPart, ENTRY, Kind, Typed};
 pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut removed = 0_i64;
     for key in args {
-        if store.get(key).is_some() {
+        if store.has(key) {
             store.clear(key);
             removed += 1;
         }
@@ -31,7 +33,7 @@ pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
 }
 
 pub(crate) fn exists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, args.iter().filter(|key| store.get(key).is_some()).count())
+    reply(out, args.iter().filter(|key| store.has(key)).count())
 }
 
 pub(crate) fn type_of(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -42,7 +44,7 @@ pub(crate) fn randomkey(store: &mut Store, database: Database, _: Args<'_>, out:
     let table = store.keys.table();
     let cells = store.keys.cells_at(database.place());
     let shows = |cell: &u32| {
-        table.at(*cell).is_some_and(|(name, _)| database.key_of(name).is_some() && store.get(name).is_some())
+        table.at(*cell).is_some_and(|(name, _)| database.key_of(name).is_some() && store.has(name))
     };
     let mut rng = store.rng.clone();
     let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
@@ -59,7 +61,7 @@ pub(crate) fn keys(store: &mut Store, database: Database, args: Args<'_>, out: &
 
 /// Returns the keys of a database that match a pattern.
 pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -> Vec<&'a [u8]> {
-    let matching = |name| database.key_of(name).filter(|key| fits(pattern, key) && store.get(name).is_some());
+    let matching = |name| database.key_of(name).filter(|key| fits(pattern, key) && store.has(name));
     let cells = store.keys.cells_at(database.place()).from(0);
     cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect()
 }
@@ -76,15 +78,13 @@ pub fn scan_keys<'a>(
     args: &[&[u8]],
 ) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
     let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
-    let is_visible = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
+    let is_visible = |name: &[u8], _: &_| database.key_of(name).is_some() && store.has(name);
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
-    let (next, mut found) =
-        scan.page(store.keys.table(), store.keys.cells_at(database.place()), |name, _| is_visible(name));
+    let (next, mut found) = scan.page(store.keys.table(), store.keys.cells_at(database.place()), is_visible);
     if let Some(wanted) = scan.kind {
-        found.retain(|(name, _)| {
-            store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
-        });
+        let kind_of = |name| store.get(name).and_then(Content::kind);
+        found.retain(|(name, _)| kind_of(name).is_some_and(|kind| is(wanted, kind.name())));
     }
     let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
     Ok((next, keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect()))
@@ -101,10 +101,9 @@ pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
 pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let seconds = || i64::try_from(store.keys.idle(args[0]) / 1000).unwrap_or(i64::MAX);
-    let value =
-        store.get(args[0]).map(|_| (!store.keys.counts_uses()).then(seconds).ok_or(ErrorReply::NO_TIMES));
-    reply(out, value.transpose()?)
+    let is_timed = !store.keys.counts_uses();
+    let seconds = |_| is_timed.then(|| store.keys.idle(args[0]) / 1000).ok_or(ErrorReply::NO_TIMES);
+    reply(out, store.get(args[0]).map(seconds).transpose()?)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -134,49 +133,6 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     reply(out, ENTRY + key.len() + size)
 }
 
-/// The content that readers see under a key, for `COPY` and `RENAME`.
-pub(crate) struct PortableKey {
-    value: PortableValue,
-    expiry: u64,
-}
-
-enum PortableValue {
-    String(Vec<u8>),
-    Other(AnyPart),
-}
-
-impl PortableKey {
-    pub(crate) fn of(store: &Store, key: &[u8]) -> Option<Self> {
-        let content = store.get(key)?;
-        let part = match content {
-            Content::Counter(_) => None,
-            Content::Hash(fields) => Some(fields.clone().into_any()),
-            Content::Set(members) => Some(members.clone().into_any()),
-            Content::SortedSet(scores) => Some(scores.clone().into_any()),
-            Content::List(list) => Some(list.clone().into_any()),
-            Content::Object(object) => object.visible_part().cloned(),
-        };
-        let value = match part {
-            Some(part) => PortableValue::Other(part),
-            None => PortableValue::String(content.visible(&store.history).to_bytes()?.into_owned()),
-        };
-        Some(Self { value, expiry: content.expiry() })
-    }
-
-    /// Replaces the content of a key.
-    pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
-        store.empty(key);
-        match &self.value {
-            PortableValue::String(value) => write_string(store, key, value, false),
-            PortableValue::Other(part) => write_part_to(store, key, part),
-        }
-        renew_stock(store, key);
-        if self.expiry != NEVER {
-            store.expire_at(key, real_expiry(self.expiry));
-        }
-    }
-}
-
 /// Writes what readers see in a part under a key that has no value.
 fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
     match part {
@@ -203,7 +159,31 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
 pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
-    PortableKey::of(store, from).map(|content| content.write_to(store, to)).is_some()
+    let Some(content) = store.get(from) else { return false };
+    let expiry = content.expiry();
+    let part = match content {
+        Content::Counter(_) => None,
+        Content::Hash(fields) => Some(fields.clone().into_any()),
+        Content::Set(members) => Some(members.clone().into_any()),
+        Content::SortedSet(scores) => Some(scores.clone().into_any()),
+        Content::List(list) => Some(list.clone().into_any()),
+        Content::Object(object) => object.visible_part().cloned(),
+    };
+    if let Some(part) = part {
+        store.empty(to);
+        write_part_to(store, to, &part);
+    } else {
+        let Some(value) = content.visible(&store.history).to_bytes().map(Cow::into_owned) else {
+            return false;
+        };
+        store.empty(to);
+        write_string(store, to, &value, false);
+    }
+    renew_stock(store, to);
+    if expiry != NEVER {
+        store.expire_at(to, real_expiry(expiry));
+    }
+    true
 }
 
 /// Moves the content of a key to another one. Returns false if there is none.
@@ -226,7 +206,7 @@ pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn renamenx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
-    let free = store.get(args[1]).is_none();
+    let free = !store.has(args[1]);
     if free {
         rename_key(store, args[0], args[1])?;
     }
@@ -247,7 +227,7 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     if args[0] == to {
         return Err(SAME);
     }
-    let allowed = replaces || store.get(&to).is_none();
+    let allowed = replaces || !store.has(&to);
     reply(out, allowed && copy_key(store, args[0], &to))
 }
 

@@ -70,7 +70,7 @@ impl<'a> Sort<'a> {
         let Some(content) = store.get(key) else { return Ok(Vec::new()) };
         if keeps_order && content.kind() != Some(Kind::Set) {
             let mut elements = elements(content, |len| {
-                let (from, until) = (from.min(len), from.saturating_add(count).min(len));
+                let [from, until] = [from, from.saturating_add(count)].map(|index| index.min(len));
                 if self.is_descending { len - until..len - from } else { from..until }
             })?;
             if self.is_descending {
@@ -78,10 +78,40 @@ impl<'a> Sort<'a> {
             }
             return Ok(elements);
         }
-        let elements = elements(content, |len| 0..len)?;
-        let is_alphabetic = self.is_alphabetic || keeps_order;
-        let elements = sorted(store, self.database, elements, by, is_alphabetic, self.is_descending)?;
+        let elements = self.sorted(store, elements(content, |len| 0..len)?, by)?;
         Ok(elements.into_iter().skip(from).take(count).collect())
+    }
+
+    /// Sorts elements by themselves, or by the values that a pattern with `*` names.
+    fn sorted<'b>(
+        &self,
+        store: &'b Store,
+        elements: Vec<&'b [u8]>,
+        by: Option<&[u8]>,
+    ) -> Result<Vec<&'b [u8]>> {
+        let is_alphabetic = self.is_alphabetic || self.by.is_some() && by.is_none();
+        let mut weighed = Vec::with_capacity(elements.len());
+        let mut copied = 0;
+        for element in elements {
+            let value = by
+                .map_or(Some(Cow::Borrowed(element)), |pattern| find(store, self.database, pattern, element));
+            let weight = if is_alphabetic {
+                copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
+                if copied > MAX_COPIED {
+                    return Err(TOO_LARGE);
+                }
+                Weight::Text(value)
+            } else {
+                Weight::Number(value.map_or(Ok(0.0), |value| number(&value))?)
+            };
+            weighed.push((weight, element));
+        }
+        weighed.sort_by(|one, other| {
+            let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
+            let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(other.1)) };
+            if self.is_descending { order.reverse() } else { order }
+        });
+        Ok(weighed.into_iter().map(|(_, element)| element).collect())
     }
 
     /// Returns the parts of the result. Each is looked up when the iterator reaches it.
@@ -134,38 +164,6 @@ enum Weight<'a> {
     Number(f64),
 }
 
-fn sorted<'a>(
-    store: &'a Store,
-    database: Database,
-    elements: Vec<&'a [u8]>,
-    by: Option<&[u8]>,
-    is_alphabetic: bool,
-    is_descending: bool,
-) -> Result<Vec<&'a [u8]>> {
-    let mut weighed = Vec::with_capacity(elements.len());
-    let mut copied = 0;
-    for element in elements {
-        let value =
-            by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, database, pattern, element));
-        let weight = if is_alphabetic {
-            copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
-            if copied > MAX_COPIED {
-                return Err(TOO_LARGE);
-            }
-            Weight::Text(value)
-        } else {
-            Weight::Number(value.map_or(Ok(0.0), |value| number(&value))?)
-        };
-        weighed.push((weight, element));
-    }
-    weighed.sort_by(|one, other| {
-        let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
-        let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(other.1)) };
-        if is_descending { order.reverse() } else { order }
-    });
-    Ok(weighed.into_iter().map(|(_, element)| element).collect())
-}
-
 fn number(text: &[u8]) -> Result<f64> {
     let number = if text.is_empty() { Some(0.0) } else { float(text.trim_ascii_start()) };
     number.ok_or(ErrorReply::new("ERR One or more scores can't be converted into double"))
@@ -177,11 +175,11 @@ fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));
     }
-    let (before, mut after) = pattern.split_at(pattern.iter().position(|byte| *byte == b'*')?);
-    after = &after[1..];
+    let star = pattern.iter().position(|byte| *byte == b'*')?;
+    let after = &pattern[star + 1..];
     let arrow = after.windows(2).position(|bytes| bytes == b"->").filter(|at| at + 2 < after.len());
     let field = arrow.map(|at| &after[at + 2..]);
-    let key = [before, element, &after[..arrow.unwrap_or(after.len())]].concat();
+    let key = [&pattern[..star], element, &after[..arrow.unwrap_or(after.len())]].concat();
     if key.starts_with(RESERVED) {
         return None;
     }

@@ -45,7 +45,6 @@ impl<'a> OptionParser<'a> {
     }
 }
 
-/// Parses an integer.
 pub(crate) fn integer(text: &[u8]) -> Result<i64> {
     crate::number::parse_integer(text).ok_or(ErrorReply::NOT_INTEGER)
 }
@@ -82,11 +81,8 @@ pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
     let Ok(number) = text.parse::<f64>() else {
-        return if text.contains(['x', 'X']) {
-            Some(Number::parse(text.as_bytes())?.to_float())
-        } else {
-            None
-        };
+        let hexadecimal = text.contains(['x', 'X']).then_some(text)?;
+        return Some(Number::parse(hexadecimal.as_bytes())?.to_float());
     };
     let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
     let is_out = if number.is_infinite() {

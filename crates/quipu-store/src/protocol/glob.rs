@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn many_stars_take_no_longer_than_pattern_times_text() {
-        let (pattern, text) = ("*a".repeat(30) + "b", "a".repeat(5000));
+        let pattern = "*a".repeat(30) + "b";
+        let text = "a".repeat(5000);
         assert!(!fits(pattern.as_bytes(), text.as_bytes()));
     }
 }

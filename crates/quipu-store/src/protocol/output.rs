@@ -120,14 +120,6 @@ impl Replies {
         }
         self.done.push(reply);
     }
-
-    fn begin(&mut self, length: usize) {
-        if length == 0 {
-            self.push(Reply::Array(Vec::new()));
-        } else {
-            self.open.push((Vec::new(), length));
-        }
-    }
 }
 
 impl Output for Replies {
@@ -156,29 +148,33 @@ impl Output for Replies {
     }
 
     fn array(&mut self, length: usize) {
-        self.begin(length);
+        if length == 0 {
+            self.push(Reply::Array(Vec::new()));
+        } else {
+            self.open.push((Vec::new(), length));
+        }
     }
 
     fn map(&mut self, pairs: usize) {
-        self.begin(2 * pairs);
+        self.array(2 * pairs);
     }
 
     fn set(&mut self, length: usize) {
-        self.begin(length);
+        self.array(length);
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.begin(2 * pairs);
+        self.array(2 * pairs);
     }
 
     fn pair(&mut self) {}
 
     fn streams(&mut self, streams: usize) {
-        self.begin(streams);
+        self.array(streams);
     }
 
     fn stream(&mut self) {
-        self.begin(2);
+        self.array(2);
     }
 }
 
@@ -212,12 +208,10 @@ impl Recording {
     }
 
     fn add(&mut self, part: &ReplyPart<'_>) {
-        let end = self.0.len()
-            + if let ReplyPart::Bulk { bytes } | ReplyPart::Verbatim { bytes, .. } = part {
-                bytes.len()
-            } else {
-                0
-            };
+        let end = match part {
+            ReplyPart::Bulk { bytes } | ReplyPart::Verbatim { bytes, .. } => self.0.len() + bytes.len(),
+            _ => self.0.len(),
+        };
         if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
             self.1 = Room::Exceeded;
             return;
@@ -225,31 +219,6 @@ impl Recording {
         let bytes = std::mem::take(&mut self.0);
         self.0 = postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
     }
-}
-
-/// Records and plays each method of [`Output`] as one [`ReplyPart`].
-macro_rules! recorded {
-    ($($method:ident($($arg:ident: $type:ty),*) => $part:ident $(($($field:ident),*))?,)*) => {};
-}
-
-recorded! {
-    status(text: &str) => Status(text),
-    error(text: &str) => Error(text),
-    integer(value: i64) => Integer(value),
-    bulk(value: &[u8]) => Bulk(value),
-    null() => Null,
-    null_array() => NullArray,
-    array(length: usize) => Array(length),
-    map(pairs: usize) => Map(pairs),
-    set(length: usize) => Set(length),
-    pairs(pairs: usize) => Pairs(pairs),
-    pair() => Pair,
-    number(text: &str) => Number(text),
-    streams(streams: usize) => Streams(streams),
-    stream() => Stream,
-    boolean(value: bool) => Boolean(value),
-    big_number(digits: &str) => BigNumber(digits),
-    verbatim(format: [u8; 3], text: &[u8]) => Verbatim(format, text),
 }
 
 /// Defines `ReplyPart` with a variant for each listed method of [`Output`], and the code that records and plays these calls.
