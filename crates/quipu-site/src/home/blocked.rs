@@ -98,7 +98,9 @@ impl Blocked {
 
     /// Marks the stalled keys as ready again.
     pub(super) fn resume(&mut self, store: &mut Store) {
-        std::mem::take(&mut self.stalled).iter().for_each(|name| store.watches.note_ready(name));
+        for name in std::mem::take(&mut self.stalled) {
+            store.watches.note_ready(&name);
+        }
     }
 
     pub(super) fn is_stalled(&self) -> bool {
