@@ -20,7 +20,24 @@ pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut 
 }
 
 /// Executes a command that [`CommandSpec::find`] returned. A script runs to its end.
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
 pub fn run(
+    store: &mut Store,
+    database: Database,
+    command: &CommandSpec,
+    args: &[&[u8]],
+    out: &mut dyn Output,
+) {
+    if database == Database::STORED && !command.is_script() {
+        command.call_with_names(store, database, args, out);
+    } else {
+        run_other(store, database, command, args, out);
+    }
+}
+
+/// Executes a script, or a command whose keys are not their stored names.
+fn run_other(
     store: &mut Store,
     database: Database,
     command: &CommandSpec,

@@ -139,15 +139,17 @@ fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
     }
     let start = session.out.bytes.len();
     session.execute(server, args);
-    if !matches!(session.stop, None | Some(Stop::Yield)) {
+    let yields = match session.stop.take() {
+        None => false,
+        Some(Stop::Yield) => true,
         // The reply follows later, or it is the last one.
-        return session.stop.take().map_or(Ok(()), Err);
-    }
+        Some(stop) => return Err(stop),
+    };
     if let Some(error) = session.out.error_at(start) {
         server.command_stats.note_error(error);
     }
     session.suppress_reply(start);
-    if session.stop.take().is_some() {
+    if yields {
         return Err(Stop::Yield);
     }
     if !session.out.has_reached(OUTPUT) {

@@ -218,16 +218,21 @@ impl Session {
     }
 
     /// Removes the reply that begins at `start`, if `CLIENT REPLY` has switched it off.
+    #[inline]
     pub(super) fn suppress_reply(&mut self, start: usize) {
         let has_messages = std::mem::take(&mut self.has_messages);
-        if matches!(self.reply_mode, ReplyMode::Skip | ReplyMode::Off) && !has_messages {
-            self.out.bytes.truncate(start);
+        match self.reply_mode {
+            ReplyMode::On => {}
+            ReplyMode::SkipNext => self.reply_mode = ReplyMode::Skip,
+            ReplyMode::Skip | ReplyMode::Off => {
+                if !has_messages {
+                    self.out.bytes.truncate(start);
+                }
+                if self.reply_mode == ReplyMode::Skip {
+                    self.reply_mode = ReplyMode::On;
+                }
+            }
         }
-        self.reply_mode = match self.reply_mode {
-            ReplyMode::SkipNext => ReplyMode::Skip,
-            ReplyMode::Skip => ReplyMode::On,
-            other => other,
-        };
     }
 
     /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.

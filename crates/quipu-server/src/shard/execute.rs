@@ -24,14 +24,15 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
+        if !(command.writes && global.events.is_on()) {
+            return quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
+        }
         self.with_events(global, database, command, args, |site| {
             quipu_store::run(&mut site.store, database, command, &args[1..], out);
         });
     }
 
     /// Runs `act`, which executes a command, and publishes the command's keyspace events if they are enabled.
-    #[expect(clippy::inline_always, reason = "each command passes here")]
-    #[inline(always)]
     pub(crate) fn with_events<T>(
         &mut self,
         global: &mut Global,

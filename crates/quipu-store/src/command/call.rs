@@ -21,47 +21,43 @@ pub(super) enum Handler {
 
 impl CommandSpec {
     /// Executes the command, unless it runs a script, and writes the reply.
-    #[inline]
     pub(crate) fn call(&self, store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) {
-        if let Err(problem) = self.check(args) {
-            return out.error(&problem);
+        // The keys of an invalid call cannot be found. Without stored names, it fails in the same way.
+        if database == Database::STORED || self.check(args).is_err() {
+            return self.call_with_names(store, database, args, out);
         }
-        let result = if database == Database::STORED {
-            self.call_with_names(store, database, args, out)
-        } else {
-            let names: Vec<_> = self.keys_in(args).map(|at| (at, database.name_of(args[at]))).collect();
-            let mut args = args.to_vec();
-            for (at, name) in &names {
-                args[*at] = name;
-            }
-            self.call_with_names(store, database, &args, out)
-        };
-        if let Err(error) = result {
-            self.write_error(&error, args, out);
+        let names: Vec<_> = self.keys_in(args).map(|at| (at, database.name_of(args[at]))).collect();
+        let mut args = args.to_vec();
+        for (at, name) in &names {
+            args[*at] = name;
         }
+        self.call_with_names(store, database, &args, out);
     }
 
     /// Counts the keys of a client's command as found or missed, if it only reads. Call this before the command.
-    #[inline]
     pub fn count_lookups(&self, store: &mut Store, database: Database, args: &[&[u8]]) {
         if self.writes || self.key_range == KeyRange::NONE {
             return;
         }
-        let mut count = |at: usize| {
+        if self.key_range == KeyRange::FIRST && database == Database::STORED {
+            return store.note_lookup(args.first().is_some_and(|key| store.has(key)));
+        }
+        for at in self.keys_in(args) {
             store.note_lookup(args.get(at).is_some_and(|key| store.has(&database.name_of(key))));
-        };
-        if self.key_range == KeyRange::FIRST { count(0) } else { self.keys_in(args).for_each(count) }
+        }
     }
 
-    /// Calls the handler. The keys among the arguments have their stored names.
-    #[inline]
-    fn call_with_names(
+    /// Calls the handler, and writes the reply. The keys among the arguments have their stored names.
+    pub(crate) fn call_with_names(
         &self,
         store: &mut Store,
         database: Database,
         args: Args<'_>,
         out: &mut dyn Output,
-    ) -> Result {
+    ) {
+        if let Err(problem) = self.check(args) {
+            return out.error(&problem);
+        }
         let rest = &args[self.subcommand_args()..];
         let result = match self.handler() {
             Handler::OnKeys(handle) => handle(store, rest, out),
@@ -74,7 +70,9 @@ impl CommandSpec {
         {
             self.note_uses(&mut store.keys, args);
         }
-        result
+        if let Err(error) = result {
+            self.write_error(&error, args, out);
+        }
     }
 
     /// Notes that the command has used its keys.
