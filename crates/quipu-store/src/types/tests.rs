@@ -61,7 +61,9 @@ fn exchange([one, other]: &mut [Store; 2]) {
 fn restored(source: &Store, limit: usize) -> (Store, Vec<Vec<u8>>) {
     let mut store = Store::restore(id("restored", 1), 3, &source.snapshot_head()).unwrap();
     let chunks: Vec<_> = source.chunks(limit).collect();
-    chunks.iter().for_each(|chunk| store.add_chunk(chunk).unwrap());
+    for chunk in &chunks {
+        store.add_chunk(chunk).unwrap();
+    }
     (store, chunks)
 }
 
