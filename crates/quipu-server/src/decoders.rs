@@ -39,7 +39,7 @@ pub fn feed(source: FuzzSource, bytes: &[u8]) {
         FuzzSource::Client => feed_requests(bytes),
         FuzzSource::Wal => feed_wal(bytes),
         FuzzSource::Link => {
-            let mut site = Site::new();
+            let mut site = FuzzSite::new();
             let mut rest = bytes;
             // A damaged message ends the link.
             while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
@@ -56,7 +56,7 @@ pub fn feed(source: FuzzSource, bytes: &[u8]) {
 
 /// Restores all values of a file.
 fn feed_file(bytes: &[u8]) {
-    let mut site = Site::new();
+    let mut site = FuzzSite::new();
     let mut input = Input::new(bytes);
     // Damaged files are expected to cause errors.
     while let Ok(Some(_)) = input.command() {}
@@ -72,7 +72,7 @@ fn feed_file(bytes: &[u8]) {
 
 /// Reads requests and executes them. The site's WAL must then contain their effects.
 fn feed_requests(bytes: &[u8]) {
-    let mut site = Site::new();
+    let mut site = FuzzSite::new();
     let mut at = 0;
     while at < bytes.len() {
         let is_authorized = at % 2 == 0;
@@ -95,7 +95,7 @@ fn feed_requests(bytes: &[u8]) {
         }
         at += length;
     }
-    let mut again = Site::new();
+    let mut again = FuzzSite::new();
     again.store = Store::new(id("rome"), 8);
     for frame in site.store.take_frames() {
         assert_eq!(again.store.receive(&frame.bytes), Ok(Receipt::Applied), "a frame of one's own");
@@ -129,7 +129,7 @@ fn feed_wal(bytes: &[u8]) {
     let whole: Vec<u8> = contents.iter().flat_map(|content| record(content)).collect();
     assert_eq!(records(&whole), (contents.clone(), whole.len()));
     for frames in [frames, contents] {
-        let mut site = Site::new();
+        let mut site = FuzzSite::new();
         for frame in frames {
             site.take_frame(frame);
         }
@@ -156,13 +156,13 @@ fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// A site that accepts every message.
-struct Site {
+struct FuzzSite {
     store: Store,
     causal_buffer: CausalBuffer,
     has_snapshot: bool,
 }
 
-impl Site {
+impl FuzzSite {
     fn new() -> Self {
         let mut store = Store::new(id("paris"), 7);
         store.write_format(FORMAT);
@@ -313,7 +313,7 @@ const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM
 /// Returns the frames of two sites, one of which starts several times, and the final store.
 fn example_frames() -> (Vec<Vec<u8>>, Store) {
     let mut frames: Vec<Vec<u8>> = Vec::new();
-    let mut site = Site::new();
+    let mut site = FuzzSite::new();
     for (name, incarnation) in [("oslo", 1), ("oslo", 2), ("rome", 1), ("oslo", 3)] {
         site.store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), incarnation);
         site.store.write_format(FORMAT);

@@ -87,7 +87,7 @@ mod varint;
 pub use blocking::{Wanted, with_places};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, Channels, CommandGroup, CommandSpec, CommandTable, Event, Routing, Section,
+    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing, Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -101,13 +101,13 @@ pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::Keyspace;
 pub use number::parse_integer;
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};
-pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, replay, split_by_key, translate};
+pub use replay::{FIELD_TTLS, PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, run_function_command};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
-    Answers, Cursor, Eviction, EvictionOrder, Forced, Homes, LoadedSnapshot, Lookups, Outbox, Peers, Policy,
-    Receipt, Recent, Replay, Stale, Store, Tracking, Ttl, Watches,
+    Answers, Cursor, EvictionOrder, EvictionPool, Forced, HomeMap, LoadedSnapshot, Lookups, Outbox,
+    PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, Stale, Store, Ttl, Watches,
 };
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};

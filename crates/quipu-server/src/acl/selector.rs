@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use quipu_store::category::{self, Categories};
 use quipu_store::key_spec::{CHANGES, EXPOSES, NOT_KEY};
-use quipu_store::{Channels, CommandSpec};
+use quipu_store::{ChannelArgs, CommandSpec};
 
 use super::Catalog;
 use crate::small_map::SmallMap;
@@ -92,8 +92,8 @@ impl Attempt<'_> {
     fn channels(&self) -> std::ops::Range<usize> {
         match self.spec.channels {
             None => 0..0,
-            Some(Channels::First) => 1..self.call.len().min(2),
-            Some(Channels::All | Channels::Patterns) => 1..self.call.len(),
+            Some(ChannelArgs::First) => 1..self.call.len().min(2),
+            Some(ChannelArgs::All | ChannelArgs::Patterns) => 1..self.call.len(),
         }
     }
 }
@@ -121,7 +121,7 @@ impl Selector {
         }
         let key = attempt.keys().find(|(at, access)| !self.allows_key(call[*at], *access));
         let is_denied =
-            |at: &usize| !self.allows_channel(call[*at], spec.channels == Some(Channels::Patterns));
+            |at: &usize| !self.allows_channel(call[*at], spec.channels == Some(ChannelArgs::Patterns));
         key.map(|(at, _)| Denial::Key(at)).or_else(|| attempt.channels().find(is_denied).map(Denial::Channel))
     }
 

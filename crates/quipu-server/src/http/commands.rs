@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::endpoint::{Call, Endpoint, Json};
+use super::endpoint::{Endpoint, HttpCall, Json};
 use super::json::{Reply, Text};
 use super::problem::{Problem, TOO_LARGE_FOR_JSON};
 use crate::net::resp::encode;
@@ -39,7 +39,7 @@ pub(super) fn endpoint() -> Endpoint {
     Endpoint::new(Method::POST, "/v1/commands", about, execute)
 }
 
-async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Problem> {
+async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Problem> {
     call.refuse_id()?;
     let is_empty = match &commands {
         Commands::One(args) => args.is_empty(),

@@ -6,7 +6,7 @@ use axum::http::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::endpoint::{Call, Done, Endpoint, Json, Nothing};
+use super::endpoint::{Done, Endpoint, HttpCall, Json, Nothing};
 use super::json::{Number, Object, Reply, Score, Text};
 use super::problem::Problem;
 
@@ -75,11 +75,11 @@ struct Total {
     value: Number,
 }
 
-async fn read_counter(call: Call, _: Nothing) -> Result<Json<Total>, Problem> {
+async fn read_counter(call: HttpCall, _: Nothing) -> Result<Json<Total>, Problem> {
     total(&call.run(&[b"GET", call.key()]).await?)
 }
 
-async fn increment(call: Call, input: Addition) -> Result<Json<Total>, Problem> {
+async fn increment(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
     let by = input.by.unwrap_or_else(|| 1.into());
     let Some(id) = call.id() else { return add(&call, ["INCRBY", "INCRBYFLOAT"], &by).await };
     if !by.is_integer() {
@@ -90,7 +90,7 @@ async fn increment(call: Call, input: Addition) -> Result<Json<Total>, Problem> 
 }
 
 /// Adds with the command for integers if possible, and otherwise with the one for all numbers.
-async fn add(call: &Call, [integers, decimals]: [&str; 2], by: &Number) -> Result<Json<Total>, Problem> {
+async fn add(call: &HttpCall, [integers, decimals]: [&str; 2], by: &Number) -> Result<Json<Total>, Problem> {
     if by.is_integer() {
         match call.run_on_path(integers, &[by.as_bytes()]).await {
             // The value can have decimals.
@@ -122,7 +122,7 @@ struct Shown {
     value: Text,
 }
 
-async fn read_string(call: Call, _: Nothing) -> Result<Json<Shown>, Problem> {
+async fn read_string(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem> {
     shown(call.run(&[b"GET", call.key()]).await?, "key")
 }
 
@@ -131,7 +131,7 @@ fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
     reply.text().map(|value| Json(Shown { value })).ok_or_else(|| Problem::missing(what))
 }
 
-async fn write_string(call: Call, new: NewString) -> Result<Done, Problem> {
+async fn write_string(call: HttpCall, new: NewString) -> Result<Done, Problem> {
     let seconds = new.seconds.map(|seconds| seconds.to_string());
     let mut args = vec![b"SET", call.key(), &new.value.0];
     args.extend(seconds.iter().flat_map(|seconds| [b"EX", seconds.as_bytes()]));
@@ -152,13 +152,13 @@ struct NewField {
     value: Text,
 }
 
-async fn read_hash(call: Call, _: Nothing) -> Result<Json<Fields>, Problem> {
+async fn read_hash(call: HttpCall, _: Nothing) -> Result<Json<Fields>, Problem> {
     let pairs = call.run(&[b"HGETALL", call.key()]).await?.pairs();
     let texts = pairs.into_iter().filter_map(|(name, value)| Some((name, value.text()?)));
     Ok(Json(Fields { fields: Object(texts.collect()) }))
 }
 
-async fn patch(call: Call, Fields { fields }: Fields) -> Result<Done, Problem> {
+async fn patch(call: HttpCall, Fields { fields }: Fields) -> Result<Done, Problem> {
     if fields.0.is_empty() {
         return Ok(Done);
     }
@@ -167,15 +167,15 @@ async fn patch(call: Call, Fields { fields }: Fields) -> Result<Done, Problem> {
     call.run(&args).await.map(|_| Done)
 }
 
-async fn read_field(call: Call, _: Nothing) -> Result<Json<Shown>, Problem> {
+async fn read_field(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem> {
     shown(call.run(&[b"HGET", call.key(), call.member()]).await?, "field")
 }
 
-async fn write_field(call: Call, new: NewField) -> Result<Done, Problem> {
+async fn write_field(call: HttpCall, new: NewField) -> Result<Done, Problem> {
     call.run(&[b"HSET", call.key(), call.member(), &new.value.0]).await.map(|_| Done)
 }
 
-async fn increment_field(call: Call, input: Addition) -> Result<Json<Total>, Problem> {
+async fn increment_field(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
     call.refuse_id()?;
     add(&call, ["HINCRBY", "HINCRBYFLOAT"], &input.by.unwrap_or_else(|| 1.into())).await
 }
@@ -193,12 +193,12 @@ struct Contained {
     contained: bool,
 }
 
-async fn read_set(call: Call, _: Nothing) -> Result<Json<Members>, Problem> {
+async fn read_set(call: HttpCall, _: Nothing) -> Result<Json<Members>, Problem> {
     let members = call.run(&[b"SMEMBERS", call.key()]).await?.parts();
     Ok(Json(Members { members: members.into_iter().filter_map(Reply::text).collect() }))
 }
 
-async fn add_members(call: Call, Members { members }: Members) -> Result<Done, Problem> {
+async fn add_members(call: HttpCall, Members { members }: Members) -> Result<Done, Problem> {
     if members.is_empty() {
         return Ok(Done);
     }
@@ -207,7 +207,7 @@ async fn add_members(call: Call, Members { members }: Members) -> Result<Done, P
     call.run(&args).await.map(|_| Done)
 }
 
-async fn contains(call: Call, _: Nothing) -> Result<Json<Contained>, Problem> {
+async fn contains(call: HttpCall, _: Nothing) -> Result<Json<Contained>, Problem> {
     let reply = call.run(&[b"SISMEMBER", call.key(), call.member()]).await?;
     Ok(Json(Contained { contained: reply == Reply::Integer(1) }))
 }
@@ -247,7 +247,7 @@ struct NewScore {
     score: Number,
 }
 
-async fn read_top(call: Call, part: Part) -> Result<Json<Top>, Problem> {
+async fn read_top(call: HttpCall, part: Part) -> Result<Json<Top>, Problem> {
     let mut members = Vec::new();
     if let Some(last) = part.top.unwrap_or(TOP).checked_sub(1) {
         let last = last.to_string();
@@ -268,7 +268,7 @@ pub(super) fn entries(reply: Reply) -> Vec<Entry> {
     (1..).zip(reply.parts()).filter_map(entry).collect()
 }
 
-async fn read_score(call: Call, _: Nothing) -> Result<Json<Entry>, Problem> {
+async fn read_score(call: HttpCall, _: Nothing) -> Result<Json<Entry>, Problem> {
     let rank = call.run(&[b"ZREVRANK", call.key(), call.member()]).await?;
     let score = call.run(&[b"ZSCORE", call.key(), call.member()]).await?;
     match (rank, score) {
@@ -280,11 +280,11 @@ async fn read_score(call: Call, _: Nothing) -> Result<Json<Entry>, Problem> {
     }
 }
 
-async fn write_score(call: Call, new: NewScore) -> Result<Done, Problem> {
+async fn write_score(call: HttpCall, new: NewScore) -> Result<Done, Problem> {
     call.run(&[b"ZADD", call.key(), new.score.as_bytes(), call.member()]).await.map(|_| Done)
 }
 
-async fn increment_score(call: Call, input: Addition) -> Result<Json<Entry>, Problem> {
+async fn increment_score(call: HttpCall, input: Addition) -> Result<Json<Entry>, Problem> {
     call.refuse_id()?;
     let by = input.by.unwrap_or_else(|| 1.into());
     call.run(&[b"ZINCRBY", call.key(), by.as_bytes(), call.member()]).await?;
@@ -318,7 +318,7 @@ struct Stock {
     lost: Number,
 }
 
-async fn read_stock(call: Call, _: Nothing) -> Result<Json<Stock>, Problem> {
+async fn read_stock(call: HttpCall, _: Nothing) -> Result<Json<Stock>, Problem> {
     let fields = call.run(&[b"QUIPU.STOCK", b"SHOW", call.key()]).await?.pairs();
     let field = |name: &[u8]| fields.iter().find(|(field, _)| field.0 == name).map(|(_, value)| value);
     let number = |name| field(name).and_then(Reply::number).unwrap_or_else(|| 0.into());
@@ -328,16 +328,16 @@ async fn read_stock(call: Call, _: Nothing) -> Result<Json<Stock>, Problem> {
     Ok(Json(Stock { left: number(b"left"), here: number(b"here"), others, lost: number(b"lost") }))
 }
 
-async fn add_units(call: Call, units: Pieces) -> Result<Json<Left>, Problem> {
+async fn add_units(call: HttpCall, units: Pieces) -> Result<Json<Left>, Problem> {
     call.refuse_id()?;
     change_stock(&call, b"ADD", units).await
 }
 
-async fn take_units(call: Call, units: Pieces) -> Result<Json<Left>, Problem> {
+async fn take_units(call: HttpCall, units: Pieces) -> Result<Json<Left>, Problem> {
     change_stock(&call, b"TAKE", units).await
 }
 
-async fn change_stock(call: &Call, action: &[u8], units: Pieces) -> Result<Json<Left>, Problem> {
+async fn change_stock(call: &HttpCall, action: &[u8], units: Pieces) -> Result<Json<Left>, Problem> {
     let count = units.count.unwrap_or_else(|| 1.into());
     let mut args = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
     args.extend(call.id().into_iter().flat_map(|id| [b"ID".as_slice(), id]));

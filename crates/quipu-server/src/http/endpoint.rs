@@ -24,7 +24,7 @@ use crate::net::resp::encode;
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
 /// Parses the input of a request, and starts its answer.
-type Handler = dyn Fn(Call, &Request) -> Result<Answering, Problem> + Send + Sync;
+type Handler = dyn Fn(HttpCall, &Request) -> Result<Answering, Problem> + Send + Sync;
 
 /// One method of one path.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ pub(super) struct Endpoint {
 }
 
 /// A request, as its endpoint sees it.
-pub(super) struct Call {
+pub(super) struct HttpCall {
     pub(super) caller: CallerHandle,
     /// The variable parts of the path, decoded.
     parts: Vec<Vec<u8>>,
@@ -48,7 +48,7 @@ pub(super) struct Call {
     id: Option<Vec<u8>>,
 }
 
-impl Call {
+impl HttpCall {
     /// Reads the parts of the path that have names in `template`.
     fn new(template: &str, request: &Request) -> Self {
         let both = template.split('/').zip(request.uri().path().split('/'));
@@ -142,7 +142,7 @@ impl Endpoint {
         method: Method,
         path: &'static str,
         about: &'static str,
-        run: impl Fn(Call, I) -> F + Copy + Send + Sync + 'static,
+        run: impl Fn(HttpCall, I) -> F + Copy + Send + Sync + 'static,
     ) -> Self
     where
         I: DeserializeOwned + JsonSchema + Send + 'static,
@@ -150,7 +150,7 @@ impl Endpoint {
         F: Future<Output = Result<O, Problem>> + Send + 'static,
     {
         // Only this closure is compiled for each endpoint. `Endpoint::respond` does the rest for all.
-        let start = move |call: Call, request: &Request| -> Result<Answering, Problem> {
+        let start = move |call: HttpCall, request: &Request| -> Result<Answering, Problem> {
             let answer = run(call, parse_input(request)?);
             Ok(Box::pin(async move { answer.await.map(O::body) }))
         };
@@ -172,13 +172,13 @@ impl Endpoint {
         about: &'static str,
         name: &'static str,
     ) -> Self {
-        Self::new(method, path, about, async move |call: Call, _: Nothing| {
+        Self::new(method, path, about, async move |call: HttpCall, _: Nothing| {
             call.run_on_path(name, &[]).await.map(|_| Done)
         })
     }
 
     async fn respond(&self, request: Request) -> Result<Response<Body>, Problem> {
-        let call = Call::new(self.path, &request);
+        let call = HttpCall::new(self.path, &request);
         let answer = (self.start)(call, &request)?;
         let mut response = Response::new(answer.await?);
         if self.media.is_empty() {

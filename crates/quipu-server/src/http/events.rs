@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use super::caller::Caller;
 use super::data_types::entries;
-use super::endpoint::{Answer, Call, Endpoint};
+use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::{Object, Reply, Text, read_replies};
 use super::problem::Problem;
 use crate::net::resp::encode;
@@ -95,7 +95,7 @@ pub(super) fn endpoint() -> Endpoint {
     Endpoint::new(Method::GET, "/v1/events", about, begin)
 }
 
-async fn begin(call: Call, Keys { key, prefix }: Keys) -> Result<Stream, Problem> {
+async fn begin(call: HttpCall, Keys { key, prefix }: Keys) -> Result<Stream, Problem> {
     if key.is_empty() && prefix.is_empty() {
         let cure = "add `?key=KEY` or `?prefix=PREFIX`";
         return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));

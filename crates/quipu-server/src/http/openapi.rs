@@ -7,7 +7,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::endpoint::{Call, Endpoint, Json, Nothing};
+use super::endpoint::{Endpoint, HttpCall, Json, Nothing};
 use super::problem::Problem;
 
 const ABOUT: &str = "A durable, Redis-compatible store with active-active replication: every site (replica) accepts writes. \
@@ -16,7 +16,7 @@ Integers beyond 2^53 are strings, because JavaScript would round them.";
 
 pub(super) fn endpoint() -> Endpoint {
     static DESCRIPTION: LazyLock<Value> = LazyLock::new(|| describe(&super::endpoints()));
-    let read = async |_: Call, _: Nothing| Ok(Json(&*DESCRIPTION));
+    let read = async |_: HttpCall, _: Nothing| Ok(Json(&*DESCRIPTION));
     Endpoint::new(Method::GET, "/openapi.json", "Read this description.", read)
 }
 

@@ -5,7 +5,7 @@ use axum::http::Method;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::endpoint::{Answer, Call, Endpoint, Json, Nothing};
+use super::endpoint::{Answer, Endpoint, HttpCall, Json, Nothing};
 use super::problem::Problem;
 use crate::status::{home_problems, prometheus, shared_log_problem, unreadiness};
 
@@ -40,12 +40,12 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
     ]
 }
 
-async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
+async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
     call.caller.ask(|_| ()).await;
     Ok(Json(State { status: "alive", warnings: Vec::new() }))
 }
 
-async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
+async fn ready(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
     if let Some(error) = call.caller.ask(|server| unreadiness(server)).await {
         return Err(Problem::of_reply(&error));
     }
@@ -55,6 +55,6 @@ async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
     Ok(Json(State { status: "ready", warnings: warnings.await }))
 }
 
-async fn read_metrics(call: Call, _: Nothing) -> Result<Metrics, Problem> {
+async fn read_metrics(call: HttpCall, _: Nothing) -> Result<Metrics, Problem> {
     Ok(Metrics(call.caller.ask(prometheus::text).await))
 }

@@ -40,7 +40,7 @@ use crate::storage::wal::FileWal;
 use backlog::Backpressure;
 use eviction::Eviction;
 use home_health::HomeHealth;
-use requests::Requests;
+use requests::WaitingClients;
 use saves::Saves;
 
 /// One range of keys, or all keys.
@@ -50,7 +50,7 @@ pub(crate) struct Shard {
     pub(crate) wal: FileWal,
     pub(crate) links: Links,
     pub(crate) logger: Logger,
-    pub(crate) requests: Requests,
+    pub(crate) requests: WaitingClients,
     pub(crate) backlog: Backpressure,
     pub(crate) saves: Saves,
     pub(crate) home_health: HomeHealth,
@@ -101,7 +101,7 @@ impl Shard {
             wal,
             links: Links::default(),
             logger,
-            requests: Requests::default(),
+            requests: WaitingClients::default(),
             backlog: Backpressure::default(),
             saves: Saves::new(),
             home_health: HomeHealth::default(),

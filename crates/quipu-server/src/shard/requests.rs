@@ -20,7 +20,7 @@ const SPECIAL: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
 
 /// The open requests of one shard's clients, by their numbers.
 #[derive(Default)]
-pub(crate) struct Requests {
+pub(crate) struct WaitingClients {
     /// The outcomes that their clients have not taken yet.
     answers: BTreeMap<u64, Outcome>,
     /// The clients that wait for elements, with their tasks.
@@ -31,7 +31,7 @@ pub(crate) struct Requests {
     waiting: BTreeMap<(usize, Vec<u8>), usize>,
 }
 
-impl Requests {
+impl WaitingClients {
     pub(crate) fn answer(&self, number: u64) -> Option<&Outcome> {
         self.answers.get(&number)
     }

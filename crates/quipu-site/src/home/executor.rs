@@ -11,7 +11,7 @@ use quipu_store::{
 use serde_bytes::Bytes;
 
 use super::readiness::Readiness;
-use super::routing::Call;
+use super::routing::CommandCall;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch};
 use crate::replica::Replica;
@@ -58,7 +58,7 @@ pub(crate) struct Executor {
 }
 
 /// The parts of the site that a task reads and changes.
-pub(crate) struct Scope<'a> {
+pub(crate) struct TaskScope<'a> {
     pub(crate) store: &'a mut Store,
     pub(crate) replica: &'a Replica,
     pub(crate) peers: &'a Peers,
@@ -67,7 +67,7 @@ pub(crate) struct Scope<'a> {
 
 impl Executor {
     /// Executes a task, and returns the recorded reply.
-    pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: Scope<'_>) -> Vec<u8> {
+    pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: TaskScope<'_>) -> Vec<u8> {
         let store = &mut *scope.store;
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
@@ -81,7 +81,7 @@ impl Executor {
         }
         let limit = self.max_reply.map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
         let guard = self.guard.as_deref();
-        let mut client = Client { task, guard, limit, is_full: false, ceiling: None, readiness, scope };
+        let mut client = TaskCaller { task, guard, limit, is_full: false, ceiling: None, readiness, scope };
         for args in &task.commands {
             let args = arg_slices(args);
             let begin = reply.0.len();
@@ -157,7 +157,7 @@ fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> 
 }
 
 /// The caller of a task's commands, in place of the client.
-struct Client<'a> {
+struct TaskCaller<'a> {
     task: &'a Task,
     guard: Option<&'a dyn Guard>,
     /// The maximum size of all replies, in bytes.
@@ -167,10 +167,10 @@ struct Client<'a> {
     /// The allocated memory beyond which commands that need more fail. It is set by the first of them.
     ceiling: Option<u64>,
     readiness: &'a Readiness,
-    scope: Scope<'a>,
+    scope: TaskScope<'a>,
 }
 
-impl Client<'_> {
+impl TaskCaller<'_> {
     /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
     /// command hands out is never dropped: it either does not run, or may exceed the limit.
     fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
@@ -220,7 +220,7 @@ impl Client<'_> {
     /// Delivers a message at this site, and sends it to all linked ones.
     fn publish(&mut self, channel: &[u8], payload: &[u8], reply: &mut dyn Output) {
         let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
-        let Scope { replica, peers, out, .. } = &mut self.scope;
+        let TaskScope { replica, peers, out, .. } = &mut self.scope;
         let readers = replica.uses_shared_log().then(|| READERS.into());
         out.extend(peers.linked_names().chain(readers).map(|name| Effect::Send(name, message.encode())));
         out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
@@ -228,7 +228,7 @@ impl Client<'_> {
     }
 }
 
-impl Caller for Client<'_> {
+impl Caller for TaskCaller<'_> {
     fn store(&mut self) -> &mut Store {
         self.scope.store
     }
@@ -244,7 +244,7 @@ impl Caller for Client<'_> {
             Ok(database) => database,
             Err(problem) => return out.error(problem),
         };
-        let call = Call { database, command, arguments: &args[1..] };
+        let call = CommandCall { database, command, arguments: &args[1..] };
         match self.readiness.refusal(call, self.scope.store, self.scope.replica) {
             Some(problem) => out.error(&problem),
             None => quipu_store::run(self.scope.store, database, command, &args[1..], out),

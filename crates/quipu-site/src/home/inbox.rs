@@ -15,7 +15,7 @@ pub(super) struct Inbox {
     /// The incarnation that has asked.
     incarnation: Option<ReplicaId>,
     /// The requests that have not run yet, by serial number.
-    requests: BTreeMap<u64, Received>,
+    requests: BTreeMap<u64, ReceivedRequest>,
     /// Their serial numbers in the order of arrival. Later ones need at least the same version.
     order: VecDeque<u64>,
     /// Their size in bytes.
@@ -29,7 +29,7 @@ pub(super) struct Inbox {
 }
 
 /// A request of another site.
-pub(super) struct Received {
+pub(super) struct ReceivedRequest {
     /// The changes that the asking site had.
     pub(super) version: Arc<VersionVector>,
     /// The position before which it had this site's WAL.
@@ -44,7 +44,7 @@ impl Inbox {
         self.incarnation.replace(incarnation) != Some(incarnation)
     }
 
-    pub(super) fn add(&mut self, request: Received) {
+    pub(super) fn add(&mut self, request: ReceivedRequest) {
         let serial = request.to.number;
         if let Some(earlier) = self.requests.get_mut(&serial) {
             // A repeated request needs no more than the first one.
@@ -60,7 +60,7 @@ impl Inbox {
     }
 
     /// Takes the oldest request, if the store has its version.
-    pub(super) fn pop(&mut self, store: &Store) -> Option<Received> {
+    pub(super) fn pop(&mut self, store: &Store) -> Option<ReceivedRequest> {
         let can_run =
             |serial: &mut u64| self.requests.get(serial).is_some_and(|next| store.knows(&next.version));
         let serial = self.order.pop_front_if(can_run)?;

@@ -41,8 +41,8 @@ use crate::replica::{Cx, Replica};
 use crate::replication::{Peer, Peers};
 use blocked::{Blocked, BlockedClient};
 use escrow::Escrow;
-use executor::{Executor, Scope, error, is_null};
-use inbox::{Inbox, Received};
+use executor::{Executor, TaskScope, error, is_null};
+use inbox::{Inbox, ReceivedRequest};
 use orphans::Orphans;
 use readiness::Readiness;
 use requests::Requests;
@@ -114,13 +114,13 @@ impl Homes {
     }
 
     /// Returns the reply to a command that can block, or else the number of its request.
-    pub(crate) fn wait(&mut self, task: Task, scope: Scope<'_>, now: Now) -> Result<Vec<u8>, u64> {
-        let Scope { store, replica, peers, out } = scope;
+    pub(crate) fn wait(&mut self, task: Task, scope: TaskScope<'_>, now: Now) -> Result<Vec<u8>, u64> {
+        let TaskScope { store, replica, peers, out } = scope;
         let decides = self.readiness.decides(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
         let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
         if runs_here {
-            let reply = self.executor.run(&task, &self.readiness, Scope { store, replica, peers, out });
+            let reply = self.executor.run(&task, &self.readiness, TaskScope { store, replica, peers, out });
             if !is_null(&reply) {
                 return Ok(reply);
             }
@@ -215,7 +215,7 @@ impl Homes {
             let to = ReplyTo { incarnation, number, before };
             // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
-                inbox.add(Received { version: Arc::clone(&version), known, to, task });
+                inbox.add(ReceivedRequest { version: Arc::clone(&version), known, to, task });
             }
         }
     }
@@ -302,7 +302,7 @@ impl Homes {
 
     fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
         let Cx { store, replica, out, .. } = cx;
-        self.executor.run(task, &self.readiness, Scope { store, replica, peers, out })
+        self.executor.run(task, &self.readiness, TaskScope { store, replica, peers, out })
     }
 
     /// Appends new results to the WAL. Others get them once they are durable.
@@ -329,8 +329,8 @@ impl Homes {
         self.commit_results(cx);
     }
 
-    fn serve_request(&mut self, request: Received, peers: &Peers, cx: &mut Cx<'_>) {
-        let Received { version, known, to, mut task } = request;
+    fn serve_request(&mut self, request: ReceivedRequest, peers: &Peers, cx: &mut Cx<'_>) {
+        let ReceivedRequest { version, known, to, mut task } = request;
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only that site can say that there is no result.
             let has_key = peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
@@ -402,7 +402,7 @@ impl Homes {
         }
         if is_remote && lost.is_none() && self.is_congested(to.incarnation.node, peers) {
             // The task is a received request again, and runs once its site is no longer congested.
-            let request = Received { version: Arc::default(), known: 0, to, task };
+            let request = ReceivedRequest { version: Arc::default(), known: 0, to, task };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
         let reply = lost.map_or_else(|| self.run(&task, peers, cx), error);

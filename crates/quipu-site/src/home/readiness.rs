@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Forced, Store, ordered};
 
-use super::routing::{self, Call, Place, SEVERAL};
+use super::routing::{self, CommandCall, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now};
 use crate::replica::{Replica, members};
 use crate::replication::{Heartbeat, Peer, Peers};
@@ -224,7 +224,7 @@ impl Readiness {
     }
 
     /// Returns the error for a command that a script or a transaction cannot run here.
-    pub(crate) fn refusal(&self, call: Call<'_>, store: &Store, replica: &Replica) -> Option<String> {
+    pub(crate) fn refusal(&self, call: CommandCall<'_>, store: &Store, replica: &Replica) -> Option<String> {
         match self.may_forward(store, replica).then(|| routing::place(store, call, true))? {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {

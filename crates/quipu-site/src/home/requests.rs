@@ -50,7 +50,7 @@ pub(crate) struct Requests {
     /// The open requests that end if their home is silent.
     timed: BTreeSet<u64>,
     /// The open requests by home. This site's own outbox has those that it has yet to decide.
-    outboxes: BTreeMap<NodeName, Outbox>,
+    outboxes: BTreeMap<NodeName, RequestQueue>,
     /// The incarnation that has asked.
     incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest recall.
@@ -162,7 +162,7 @@ impl Requests {
 
     /// Sends all requests again over the next link to a home.
     pub(super) fn unlink(&mut self, home: NodeName) {
-        let Some(Outbox { unsent, repeats, .. }) = self.outboxes.get_mut(&home) else { return };
+        let Some(RequestQueue { unsent, repeats, .. }) = self.outboxes.get_mut(&home) else { return };
         unsent.extend(std::mem::take(repeats).into_iter().flatten().map(|(_, number)| number));
     }
 
@@ -313,7 +313,7 @@ impl Requests {
 
 /// The numbers of the open requests for one home.
 #[derive(Default)]
-struct Outbox {
+struct RequestQueue {
     /// Those that are to be sent at once, oldest first.
     unsent: BTreeSet<u64>,
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
@@ -323,7 +323,7 @@ struct Outbox {
     incarnation: Option<ReplicaId>,
 }
 
-impl Outbox {
+impl RequestQueue {
     /// Removes a request that would be sent again at the time `repeat`.
     fn remove(&mut self, number: u64, repeat: u64) {
         self.unsent.remove(&number);

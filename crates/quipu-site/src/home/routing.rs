@@ -40,15 +40,15 @@ pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME
 
 /// A command with its arguments, in a database.
 #[derive(Clone, Copy)]
-pub(crate) struct Call<'a> {
+pub(crate) struct CommandCall<'a> {
     pub(crate) database: Database,
     pub(crate) command: &'a CommandSpec,
     pub(crate) arguments: &'a [&'a [u8]],
 }
 
 /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
-pub(crate) fn place(store: &Store, call: Call<'_>, reads_here: bool) -> Place {
-    let Call { database, command, arguments } = call;
+pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Place {
+    let CommandCall { database, command, arguments } = call;
     let decides = command.needs_home(store, database, arguments);
     if !decides && !store.homes.has_prefixes() {
         return Place::Everywhere;

@@ -14,7 +14,7 @@ use crate::protocol::Effect;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
 pub(crate) use membership::Membership;
-pub(crate) use values::MissingValues;
+pub(crate) use values::ValueRequests;
 
 /// Releases the WAL before the position `limit`, as far as no other member needs it.
 pub(crate) fn trim_wal(limit: u64, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {

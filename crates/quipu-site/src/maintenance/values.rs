@@ -23,7 +23,7 @@ const MAX_KEYS: usize = 100;
 
 /// The requests for missing values, by key.
 #[derive(Default)]
-pub(crate) struct MissingValues(BTreeMap<Vec<u8>, Asked>);
+pub(crate) struct ValueRequests(BTreeMap<Vec<u8>, Asked>);
 
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ struct Asked {
     complete: u64,
 }
 
-impl MissingValues {
+impl ValueRequests {
     /// Asks linked sites for missing values.
     pub(crate) fn request(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_loading() {

@@ -9,4 +9,4 @@ mod progress;
 
 pub use peers::{Backlog, Peer};
 pub(crate) use peers::{Heartbeat, MAX_SILENCE, Peers};
-pub(crate) use progress::Progress;
+pub(crate) use progress::FrameProgress;

@@ -6,7 +6,7 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Cursor, Frame, Store, ordered};
 use serde_bytes::Bytes;
 
-use super::progress::Progress;
+use super::progress::FrameProgress;
 use crate::protocol::{
     CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason,
 };
@@ -244,7 +244,7 @@ pub struct Peer {
     /// The incarnation that the site writes as.
     incarnation: Option<ReplicaId>,
     reads: u8,
-    progress: Progress,
+    progress: FrameProgress,
     known: u64,
     /// The first position of our WAL that a `FLUSHALL` of the site can need, because its author may have lacked the frame.
     needed: u64,

@@ -33,7 +33,7 @@ const STEPS: usize = 1000;
 
 /// The frames that one peer has, and those that were sent to it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct FrameProgress {
     /// The id that the peer writes as. It changes at each start of the peer.
     incarnation: Option<ReplicaId>,
     version: VersionVector,
@@ -52,7 +52,7 @@ pub(crate) struct Progress {
     in_transit: u64,
     /// The time of the latest heartbeat that has arrived at the peer.
     arrived: u64,
-    /// The latest call of [`Progress::next`] has read [`STEPS`] frames, and there may be more to send.
+    /// The latest call of [`FrameProgress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
     /// The first frame that the peer lacked at the latest look.
     lacked: Option<Lacked>,
@@ -68,7 +68,7 @@ struct Lacked {
     needs: Vec<(ReplicaId, u64)>,
 }
 
-impl Progress {
+impl FrameProgress {
     /// Records the version that the peer reports at the time `now`, in milliseconds. `peer` is the id that it writes
     /// as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The clock of this site
     /// measures all times, and never goes back.
@@ -115,7 +115,7 @@ impl Progress {
         self.known
     }
 
-    /// Returns true if the next call of [`Progress::next`] should not wait for a commit.
+    /// Returns true if the next call of [`FrameProgress::next`] should not wait for a commit.
     pub(crate) const fn is_reading(&self) -> bool {
         self.is_reading
     }
@@ -266,7 +266,7 @@ mod tests {
     #[derive(Default)]
     struct Link {
         wal: TestWal,
-        peer: Progress,
+        peer: FrameProgress,
     }
 
     impl Link {

@@ -35,12 +35,12 @@ use serde_bytes::Bytes;
 
 use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, StoredMessage};
 use crate::replica::{Cx, members, version_up_to};
-use crate::replication::{Peers, Progress};
+use crate::replication::{FrameProgress, Peers};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use keepalive::Keepalives;
 use loss::Loss;
-use parts::{Incoming, Orphan, Outgoing};
+use parts::{Incoming, Orphan, OutgoingContent};
 use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
@@ -73,7 +73,7 @@ pub(crate) struct SharedLog {
     /// The number of the cluster to which the shared log belongs, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
     /// The frames of the shared log, as if it were a peer that has another incarnation in each session.
-    progress: Progress,
+    progress: FrameProgress,
     incarnation: u64,
     /// The position of this site's WAL up to which the shared log has certainly kept everything, the next such position, and its time.
     kept: (u64, u64, u64),
@@ -83,7 +83,7 @@ pub(crate) struct SharedLog {
     messages: u64,
     /// The newest frames in the content that is being appended, and true if it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
-    outgoing: Outgoing,
+    outgoing: OutgoingContent,
     /// The last message that was read.
     read: Mark,
     /// The changes that were read in the shared log. What was only appended can be lost when a session ends.

@@ -28,7 +28,7 @@ const PART_TIMEOUT: u64 = 60_000;
 /// The content that this site appends.
 ///
 /// An append times out if its message takes too long, so the size of the parts follows the speed of the connection.
-pub(super) struct Outgoing {
+pub(super) struct OutgoingContent {
     content: Vec<u8>,
     sent: usize,
     /// The limit for a part, in bytes.
@@ -39,13 +39,13 @@ pub(super) struct Outgoing {
     latest: u64,
 }
 
-impl Default for Outgoing {
+impl Default for OutgoingContent {
     fn default() -> Self {
         Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: 0 }
     }
 }
 
-impl Outgoing {
+impl OutgoingContent {
     pub(super) const fn latest(&self) -> u64 {
         self.latest
     }

@@ -8,10 +8,10 @@ use quipu_crdt::NodeName;
 use quipu_store::{CommandSpec, Database};
 
 use super::Site;
-use crate::home::executor::{self, Guard, Scope};
+use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
-use crate::home::routing::{self, Call, Place};
+use crate::home::routing::{self, CommandCall, Place};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task};
 use crate::replica::{Cx, Refusal};
@@ -38,7 +38,7 @@ impl Site {
         arguments: &[&[u8]],
         reads_here: bool,
     ) -> Place {
-        routing::place(&self.store, Call { database, command, arguments }, reads_here)
+        routing::place(&self.store, CommandCall { database, command, arguments }, reads_here)
     }
 
     /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
@@ -58,7 +58,7 @@ impl Site {
         command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> Option<String> {
-        self.homes.readiness.refusal(Call { database, command, arguments }, &self.store, &self.replica)
+        self.homes.readiness.refusal(CommandCall { database, command, arguments }, &self.store, &self.replica)
     }
 
     /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.
@@ -87,7 +87,7 @@ impl Site {
     /// the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let Self { store, replica, peers, homes, .. } = self;
-        homes.wait(task, Scope { store, replica, peers, out: &mut Vec::new() }, now)
+        homes.wait(task, TaskScope { store, replica, peers, out: &mut Vec::new() }, now)
     }
 
     /// Serves the blocked clients for whom there are elements now.

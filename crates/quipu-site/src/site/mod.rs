@@ -16,7 +16,7 @@ use quipu_store::Store;
 use crate::clock::{ClockState, Due};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
-use crate::maintenance::{self, Membership, MissingValues, expiry};
+use crate::maintenance::{self, Membership, ValueRequests, expiry};
 use crate::protocol::{Effect, Input, MAX_CLOCK_SKEW, Now, Reading};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::Peers;
@@ -38,7 +38,7 @@ pub struct Site {
     pub(crate) shared_log: Option<SharedLog>,
     pub(crate) homes: Homes,
     membership: Membership,
-    missing_values: MissingValues,
+    missing_values: ValueRequests,
 }
 
 /// The content of a data directory.
@@ -83,7 +83,7 @@ impl Site {
             snapshots: Snapshots::new(last_snapshot),
             shared_log: replica.uses_shared_log().then(SharedLog::default),
             membership: Membership::default(),
-            missing_values: MissingValues::default(),
+            missing_values: ValueRequests::default(),
             replica,
             store,
         }

@@ -18,11 +18,11 @@ pub(crate) struct Index {
     /// The shard for each value of the first `bits` bits. Empty while there is only one shard.
     directory: Vec<u32>,
     bits: u32,
-    shards: Vec<Shard>,
+    shards: Vec<IndexSegment>,
 }
 
 #[derive(Clone, Default)]
-struct Shard {
+struct IndexSegment {
     cells: HashTable<u32>,
     /// Number of first bits that all hashes of the shard have in common.
     bits: u32,
@@ -38,7 +38,7 @@ impl Index {
     /// Inserts a cell. `hash_of` returns the hash of any cell in the index.
     pub(crate) fn insert(&mut self, hash: u64, cell: u32, hash_of: impl Fn(u32) -> u64) {
         if self.shards.is_empty() {
-            self.shards.push(Shard::default());
+            self.shards.push(IndexSegment::default());
         }
         while self.shards[self.shard(hash)].cells.len() >= FULL
             && self.shards[self.shard(hash)].bits < DEEPEST
@@ -74,7 +74,7 @@ impl Index {
         let half = 1 << (self.bits - bits);
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
-        let empty = || Shard { cells: HashTable::with_capacity(FULL), bits };
+        let empty = || IndexSegment { cells: HashTable::with_capacity(FULL), bits };
         let full = std::mem::replace(&mut self.shards[at], empty());
         self.shards.push(empty());
         for cell in full.cells {

@@ -18,5 +18,5 @@ mod table;
 mod waiting;
 
 pub use lookup::{CommandTable, Section, count_commands, write_help};
-pub use spec::{Blocking, Channels, CommandGroup, CommandSpec, Event, Routing};
+pub use spec::{Blocking, ChannelArgs, CommandGroup, CommandSpec, Event, Routing};
 pub use table::COMMANDS;

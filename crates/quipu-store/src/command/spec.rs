@@ -36,7 +36,7 @@ pub struct CommandSpec {
     /// The keys at fixed positions, as one range.
     pub key_range: KeyRange,
     /// The Pub/Sub channels among the arguments.
-    pub channels: Option<Channels>,
+    pub channels: Option<ChannelArgs>,
     /// The data for which a call can wait.
     pub blocking: Option<Blocking>,
     /// The kind of the first argument, if the command runs a script.
@@ -86,7 +86,7 @@ impl CommandGroup {
 
 /// The arguments that ACLs check as channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Channels {
+pub enum ChannelArgs {
     /// The first argument.
     First,
     /// All arguments.
@@ -214,7 +214,7 @@ impl CommandSpec {
     }
 
     /// Says which arguments are channels.
-    pub const fn channels(self, channels: Channels) -> Self {
+    pub const fn channels(self, channels: ChannelArgs) -> Self {
         Self { channels: Some(channels), ..self }
     }
 

@@ -48,14 +48,14 @@ type OtherArgs<'a> = Vec<&'a [u8]>;
 #[derive(Debug, Default)]
 pub struct Translation<'a> {
     /// The commands, in order.
-    pub calls: Vec<Call<'a>>,
+    pub calls: Vec<ReplayCall<'a>>,
     /// The reason for which the result differs from the source's.
     pub lacks: Option<&'static str>,
 }
 
-/// A command for [`Call::run`].
+/// A command for [`ReplayCall::run`].
 #[derive(Debug)]
-pub struct Call<'a> {
+pub struct ReplayCall<'a> {
     args: Vec<Cow<'a, [u8]>>,
     /// True if it repeats the increments of Quipu's clients.
     is_clients: bool,
@@ -63,7 +63,7 @@ pub struct Call<'a> {
     entry_id: Option<Id>,
 }
 
-impl Call<'_> {
+impl ReplayCall<'_> {
     /// Returns the name and the arguments.
     pub fn args(&self) -> Vec<&[u8]> {
         self.args.iter().map(|arg| &arg[..]).collect()
@@ -103,7 +103,7 @@ impl<'a> Translation<'a> {
     fn and(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
         let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
         let args = args.iter().map(|arg| Cow::Borrowed(*arg)).chain(more).collect();
-        self.calls.push(Call { args, is_clients: false, entry_id: None });
+        self.calls.push(ReplayCall { args, is_clients: false, entry_id: None });
         self
     }
 

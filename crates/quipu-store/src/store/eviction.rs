@@ -76,7 +76,7 @@ impl fmt::Display for Policy {
 }
 
 /// The settings, and the candidates so far.
-pub struct Eviction {
+pub struct EvictionPool {
     policy: Policy,
     /// Number of keys that are looked at for each one that is removed.
     samples: usize,
@@ -84,13 +84,13 @@ pub struct Eviction {
     pool: Vec<(u32, u32)>,
 }
 
-impl Default for Eviction {
+impl Default for EvictionPool {
     fn default() -> Self {
         Self { policy: Policy::None, samples: 5, pool: Vec::new() }
     }
 }
 
-impl Eviction {
+impl EvictionPool {
     pub(super) fn new(policy: Policy, samples: usize) -> Self {
         Self { policy, samples: samples.max(1), pool: Vec::new() }
     }

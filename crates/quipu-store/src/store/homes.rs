@@ -36,7 +36,7 @@ pub(super) type ByPrefix = BTreeMap<Vec<u8>, Home>;
 /// The homes of all keys.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub struct Homes {
+pub struct HomeMap {
     /// The homes by prefix.
     by_prefix: ByPrefix,
     /// The removals of homes by prefix. They win over concurrent moves with a lower epoch.
@@ -54,7 +54,7 @@ pub struct Homes {
     is_deciding: bool,
 }
 
-impl Homes {
+impl HomeMap {
     /// Returns the homes by prefix.
     pub const fn all(&self) -> &ByPrefix {
         &self.by_prefix

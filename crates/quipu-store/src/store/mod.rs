@@ -50,13 +50,13 @@ use crate::types::stream::STREAM_NODE;
 use crate::types::string::Visible;
 use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed};
 pub use answers::Answers;
-pub use eviction::{Eviction, EvictionOrder, Policy};
+pub use eviction::{EvictionOrder, EvictionPool, Policy};
 use expiry::ExpirySweep;
 pub use flush::Recent;
-pub use homes::{Forced, Homes};
+pub use homes::{Forced, HomeMap};
 use missing::{MissingValues, patched};
 pub use outbox::Outbox;
-pub use peers::Peers;
+pub use peers::PeerStatus;
 pub use replay::Replay;
 pub(crate) use replay::{is_held, real_expiry};
 pub use replication::Receipt;
@@ -65,7 +65,7 @@ use scripts::{ScriptSource, Scripts};
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
-pub use tracking::{Stale, Tracking};
+pub use tracking::{ReadTracker, Stale};
 pub use watches::Watches;
 
 /// A clock that is set back by more than this was wrong before, in milliseconds.
@@ -93,17 +93,17 @@ pub struct Store {
     /// The frames that a flush of another site may need.
     pub recent: Recent,
     /// The policy for full memory.
-    pub eviction: Eviction,
+    pub eviction: EvictionPool,
     /// The keys that clients watch or wait for.
     pub watches: Watches,
     /// The keys that clients cache.
-    pub tracking: Tracking,
+    pub tracking: ReadTracker,
     /// The sites that decide for all.
-    pub homes: Homes,
+    pub homes: HomeMap,
     /// The results of requests to homes.
     pub answers: Answers,
     /// The linked sites.
-    pub peers: Peers,
+    pub peers: PeerStatus,
     /// The data directories from which sites sell stocks.
     pub directories: Directories,
     /// The known scripts.
@@ -168,12 +168,12 @@ impl Store {
             keys: Keyspace::new(seed, 0),
             outbox: Outbox::default(),
             recent: Recent::default(),
-            eviction: Eviction::default(),
+            eviction: EvictionPool::default(),
             watches: Watches::default(),
-            tracking: Tracking::default(),
-            homes: Homes::default(),
+            tracking: ReadTracker::default(),
+            homes: HomeMap::default(),
             answers: Answers::default(),
-            peers: Peers::default(),
+            peers: PeerStatus::default(),
             directories: Directories::new(me.incarnation),
             scripts: Scripts::default(),
             replay: Replay::default(),

@@ -8,13 +8,13 @@ use crate::protocol::{ErrorReply, Result};
 
 /// The other sites.
 #[derive(Default)]
-pub struct Peers {
+pub struct PeerStatus {
     linked: BTreeSet<String>,
     /// The sites that may not become a home because of their clocks.
     wrong_clocks: Vec<NodeName>,
 }
 
-impl Peers {
+impl PeerStatus {
     /// Notes whether another site is linked. Only linked ones become homes without force.
     pub fn note_linked(&mut self, site: &str, is_linked: bool) {
         if is_linked {

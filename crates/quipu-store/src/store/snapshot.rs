@@ -19,7 +19,7 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::flush::Recent;
-use super::homes::Homes;
+use super::homes::HomeMap;
 use super::save::Save;
 use crate::causal::{Dot, History};
 use crate::database::RESERVED;
@@ -153,7 +153,7 @@ impl Store {
         store.me = store.history.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
         store.format = format;
-        store.homes = Homes::restore(homes, rest, format, me).ok_or(damaged)?;
+        store.homes = HomeMap::restore(homes, rest, format, me).ok_or(damaged)?;
         store.answers = answers;
         store.set_time(head.now);
         Ok(store)

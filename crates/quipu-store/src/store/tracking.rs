@@ -7,7 +7,7 @@ use crate::database::RESERVED;
 
 /// The keys whose next change is reported, with the clients that have read them.
 #[derive(Default)]
-pub struct Tracking {
+pub struct ReadTracker {
     /// True if there is something to report changes to.
     is_on: bool,
     /// True if changes of all keys are reported.
@@ -36,7 +36,7 @@ pub struct Stale {
     pub keys: Vec<(Arc<[u8]>, Vec<u64>)>,
 }
 
-impl Tracking {
+impl ReadTracker {
     /// Begins to report the next changes of keys that clients [read](Self::note_reader), or of all keys.
     pub const fn report_changes(&mut self, of_all: bool) {
         self.is_on = true;
@@ -45,7 +45,7 @@ impl Tracking {
 
     /// Ends all reports and forgets the clients.
     pub fn end_reports(&mut self) {
-        *self = Tracking::default();
+        *self = ReadTracker::default();
     }
 
     /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more

@@ -6,7 +6,7 @@ use quipu_crdt::VersionVector;
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::eviction::{Eviction, Policy};
+use super::eviction::{EvictionPool, Policy};
 use super::expiry::kept_expiries;
 use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use crate::causal::Dot;
@@ -174,7 +174,7 @@ impl Store {
 
     /// Sets the eviction policy, and the number of keys that are looked at for each one that is removed.
     pub fn set_policy(&mut self, policy: Policy, samples: usize) {
-        self.eviction = Eviction::new(policy, samples);
+        self.eviction = EvictionPool::new(policy, samples);
         self.keys.measure_uses(self.eviction.measure());
     }
 

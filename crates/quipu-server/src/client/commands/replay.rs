@@ -3,7 +3,7 @@
 //! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open. So no signal, crash or
 //! restart leaves keys that never expire.
 
-use quipu_store::{Call, CommandSpec, Translation, split_by_key, translate};
+use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key, translate};
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::Occasion;
@@ -99,7 +99,7 @@ fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
-fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<()> {
+fn run_call(server: &mut Server, session: &Session, database: usize, call: &ReplayCall<'_>) -> Result<()> {
     let database = session.store(server).database(database)?;
     let args = call.args();
     let Some(command) = find(&args).filter(|command| command.is_store() && command.takes(args.len())) else {

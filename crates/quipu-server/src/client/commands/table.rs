@@ -10,7 +10,7 @@ use quipu_store::flag::{
 };
 use quipu_store::key_spec::INSPECTS;
 use quipu_store::{
-    COMMANDS, Channels, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
+    COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
     write_help,
 };
 
@@ -119,12 +119,12 @@ const TRANSACTIONS: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const PUB_SUB: &[(Spec, Run)] = &[
-    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::All).doc("channel...", "Joins channels"), pubsub::subscribe::<false>),
+    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::All).doc("channel...", "Joins channels"), pubsub::subscribe::<false>),
     (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), pubsub::unsubscribe::<false>),
-    (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::Patterns)
+    (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::Patterns)
         .doc("pattern...", "Joins channels by pattern"), pubsub::subscribe::<true>),
     (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), pubsub::unsubscribe::<true>),
-    (Spec::new("publish", 3, PUBSUB | ANY_STATE | FAST | MAY_REPLICATE).channels(Channels::First)
+    (Spec::new("publish", 3, PUBSUB | ANY_STATE | FAST | MAY_REPLICATE).channels(ChannelArgs::First)
         .doc("channel message", "Sends a message to all sites"), pubsub::publish),
     (Spec::container("pubsub").doc("", "The state of Pub/Sub"), no_handler),
     (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"), pubsub::channels),
@@ -275,7 +275,7 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), sites::members),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), sites::forget),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), replay::replay),
-    (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(Channels::First).also_in(&["fast"])
+    (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(ChannelArgs::First).also_in(&["fast"])
         .doc("", "Passes a message between ranges"), pubsub::relay),
 ];
 

@@ -61,7 +61,7 @@ pub(super) struct Groups {
 pub(crate) enum GroupChange<'a> {
     /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if `is_new`, except that for
     /// some incarnations the progress has the number. Entries up to the id `first` are left out.
-    Begin { is_new: bool, first: Id, progress: Progress },
+    Begin { is_new: bool, first: Id, progress: GroupProgress },
     /// Removes the group.
     End,
     /// Gives entries to a consumer, each with the number of its deliveries. The consumer can be new.
@@ -70,7 +70,7 @@ pub(crate) enum GroupChange<'a> {
         consumer: &'a Bytes,
         time: u64,
         entries: Vec<(Id, u64)>,
-        progress: Option<Progress>,
+        progress: Option<GroupProgress>,
     },
     /// Ends the deliveries that the author had seen.
     Acknowledge(Vec<Id>),
@@ -80,7 +80,7 @@ pub(crate) enum GroupChange<'a> {
 
 /// A step of a group's place.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Progress {
+pub(crate) struct GroupProgress {
     pub(crate) turn: u64,
     /// The number of the last delivered entry of some incarnations.
     pub(crate) numbers: Vec<(ReplicaId, u64)>,
@@ -156,7 +156,7 @@ impl Group {
     }
 
     /// Moves the place on, unless it was set anew meanwhile. Returns false then.
-    fn advance(&mut self, progress: &Progress, history: &History) -> bool {
+    fn advance(&mut self, progress: &GroupProgress, history: &History) -> bool {
         if progress.turn != self.turn {
             return false;
         }
@@ -173,7 +173,7 @@ impl Group {
     fn begin(
         &mut self,
         (is_new, first, next): (bool, Id, Arrival),
-        progress: &Progress,
+        progress: &GroupProgress,
         author: &Author<'_>,
         history: &History,
     ) {

@@ -3,7 +3,7 @@
 use serde_bytes::Bytes;
 
 use super::StreamChange;
-use super::groups::{GroupChange, Progress};
+use super::groups::{GroupChange, GroupProgress};
 use super::id::{Id, site_mark};
 use super::portable::PortableStream;
 use crate::store::Store;
@@ -56,8 +56,12 @@ pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStrea
     set_last_id(store, key, stream.last, Some(stream.added), Some(stream.removed));
     for group in &stream.groups {
         let number = numbers[group.delivered.min(stream.entries.len())];
-        let progress =
-            Progress { turn: 0, numbers: vec![(store.id(), number)], last: group.last, read: group.read };
+        let progress = GroupProgress {
+            turn: 0,
+            numbers: vec![(store.id(), number)],
+            last: group.last,
+            read: group.read,
+        };
         let begin = GroupChange::Begin { is_new: false, first: group.first, progress };
         change_group(store, key, group.name, group.birth, begin);
         let consumers = group.consumers.iter().map(|(consumer, time)| (*consumer, *time, Vec::new()));

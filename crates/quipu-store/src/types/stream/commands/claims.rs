@@ -7,7 +7,7 @@ use super::{end, id};
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating};
 use crate::store::Store;
 use crate::types::stream::Stream;
-use crate::types::stream::groups::{GroupChange, Progress};
+use crate::types::stream::groups::{GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
 use crate::types::stream::writes::change_group;
 
@@ -36,7 +36,14 @@ impl Claimed {
     }
 
     /// Makes the changes. `args` begins with the key, the group and the consumer.
-    fn apply(self, store: &mut Store, args: Args<'_>, birth: u64, time: u64, progress: Option<Progress>) {
+    fn apply(
+        self,
+        store: &mut Store,
+        args: Args<'_>,
+        birth: u64,
+        time: u64,
+        progress: Option<GroupProgress>,
+    ) {
         if !self.removed.is_empty() {
             change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(self.removed));
         }
@@ -114,7 +121,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     // A Redis that this site replicates announces its deliveries in this way.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream.undelivered(group).take_while(|(id, _)| *id <= options.last).collect();
-        Progress { last: options.last, ..progress_with(store, stream, group, &new) }
+        GroupProgress { last: options.last, ..progress_with(store, stream, group, &new) }
     });
     let time = options.time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
     claimed.write(stream, options.only_ids, out);

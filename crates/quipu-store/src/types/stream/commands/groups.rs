@@ -16,7 +16,7 @@ use crate::protocol::{
 };
 use crate::store::Store;
 use crate::types::stream::Stream;
-use crate::types::stream::groups::{Group, GroupChange, Progress};
+use crate::types::stream::groups::{Group, GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
 use crate::types::stream::pending::Pending;
 use crate::types::stream::writes::{change_group, new_birth, set_last_id};
@@ -43,14 +43,19 @@ pub(crate) fn find_group<'a>(
 }
 
 /// Returns the step of a group's place with which these entries are delivered.
-pub(super) fn progress_with(store: &Store, stream: &Stream, group: &Group, new: &[(Id, Dot)]) -> Progress {
+pub(super) fn progress_with(
+    store: &Store,
+    stream: &Stream,
+    group: &Group,
+    new: &[(Id, Dot)],
+) -> GroupProgress {
     let mut numbers = BTreeMap::new();
     for (_, dot) in new {
         let number: &mut u64 = numbers.entry(dot.incarnation()).or_default();
         *number = dot.number().max(*number);
     }
     let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
-    Progress {
+    GroupProgress {
         turn: group.turn,
         numbers: with_ids(store, numbers),
         last: ids.iter().copied().max().unwrap_or_default(),
@@ -191,7 +196,7 @@ fn begin(
         (Some(id), Some(stream)) if !is_new => stream.numbers_before(id),
         _ => BTreeMap::new(),
     };
-    let progress = Progress { turn, numbers: with_ids(store, numbers), last, read };
+    let progress = GroupProgress { turn, numbers: with_ids(store, numbers), last, read };
     let first = place.filter(|id| stream.is_some_and(|stream| *id > stream.last_id())).unwrap_or_default();
     change_group(store, key, name, birth, GroupChange::Begin { is_new, first, progress });
 }
