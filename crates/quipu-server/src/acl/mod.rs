@@ -47,8 +47,6 @@ struct ScriptGuard {
     users: Arc<Users>,
     /// The range of the keys that they may use.
     range: Option<Range>,
-    /// False if every user may do everything.
-    is_on: bool,
     gauges: Gauges,
 }
 
@@ -101,12 +99,7 @@ impl Acl {
 
     /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
     pub(crate) fn guard(&self, range: Option<Range>, gauges: Gauges) -> Arc<impl Guard + use<>> {
-        Arc::new(ScriptGuard {
-            users: Arc::clone(&self.users),
-            range,
-            is_on: self.is_on || range.is_some(),
-            gauges,
-        })
+        Arc::new(ScriptGuard { users: Arc::clone(&self.users), range, gauges })
     }
 
     pub(crate) fn catalog(&self) -> &'static Catalog {
@@ -195,7 +188,7 @@ impl Users {
 
 impl Guard for ScriptGuard {
     fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String> {
-        let command = self.users.catalog.find(args).filter(|_| self.is_on)?;
+        let command = self.users.catalog.find(args)?;
         if self.range.is_some_and(|range| !range.holds(command.keys_of(args))) {
             return Some(IN_SCRIPT.to_owned());
         }
@@ -205,7 +198,7 @@ impl Guard for ScriptGuard {
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
         let command = self.users.catalog.find(args)?;
-        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, args))
+        Some(user.is_empty() || self.users.allows(user, command, args))
     }
 
     fn gauges(&self) -> Gauges {

@@ -79,7 +79,10 @@ impl ShardHandle {
     /// Passes an event to the site once no script is paused: the store must not change before the script's end.
     pub(crate) async fn step(&self, input: Input<'_>) -> Result<(), ShardMoved> {
         wait_for_script(&self.server).await;
-        self.with(|shard, global| shard.step(global, input))
+        self.with(|shard, global| shard.step(global, input))?;
+        // A frame can have changed a user, and the next message can be a script of that user.
+        self.server.borrow_mut().refresh_users();
+        Ok(())
     }
 
     /// Waits until a condition holds, or the timeout has passed. Returns true if it holds, or the shard has moved away.

@@ -94,9 +94,7 @@ impl Server {
     /// Does the periodic work of one shard. The first one also does that of the whole server.
     pub(crate) fn tick(&mut self, range: u16) {
         if range == self.shards.first().range() && !self.global.has_script() {
-            if self.acl.is_outdated(&self.shards.first().site.store) {
-                self.read_users();
-            }
+            self.refresh_users();
             self.tick_migration();
             self.tick_clients();
         }

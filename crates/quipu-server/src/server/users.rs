@@ -67,7 +67,7 @@ impl Server {
 
     /// Changes the users of a range, or removes those without rules, at all sites. Fails with the error reply.
     pub(crate) fn store_users(&mut self, range: u16, users: &[(&str, Option<&User>)]) -> Result<(), String> {
-        let shard = self.shards.get_or_first_mut(range);
+        let shard = self.shards.get_mut(range).ok_or("CLUSTERDOWN the range has moved to another server")?;
         shard.refusal(&self.global.config, true, false).map_or(Ok(()), Err)?;
         if shard.site.store.format() < FORMAT {
             return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
@@ -77,6 +77,13 @@ impl Server {
         }
         self.read_users();
         Ok(())
+    }
+
+    /// Reads the users if they may have changed.
+    pub(super) fn refresh_users(&mut self) {
+        if self.acl.is_outdated(&self.shards.first().site.store) {
+            self.read_users();
+        }
     }
 
     /// Reads the users, and disconnects clients whose users no longer exist, or may not use their channels any more.

@@ -67,3 +67,15 @@ fn users_come_from_a_file() {
     fs::write(&file, "user ana on >pw ~* &* +@all\n").unwrap();
     client.expect(&[("ACL LOAD", "+OK"), ("ACL USERS", "*[\"ana\" \"default\"]")]);
 }
+
+#[test]
+fn the_home_checks_the_script_of_a_user_who_was_just_created() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let mut client = tokyo.client();
+    client.until("SETNX ready 1", |reply| reply.starts_with(':'));
+    client.expect(&[("ACL SETUSER ana on nopass ~* -@all +eval +get", "+OK"), ("AUTH ana x", "+OK")]);
+    let reply = client.call("EVAL \"return redis.call('SET', 'b', 1)\" 1 b");
+    assert!(reply.contains("The user executing the script can't run this command"), "{reply}");
+    client.expect(&[("EVAL \"return redis.call('GET', 'b')\" 1 b", "$-1")]);
+}
