@@ -8,7 +8,7 @@ use quipu_crdt::NodeName;
 use quipu_store::{Store, ordered};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
-use crate::replica::{Cx, members};
+use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
@@ -16,7 +16,17 @@ use crate::shared_log::{KEEPALIVES, SharedLog};
 const MAX_EXPIRED: usize = 250;
 
 /// Removes some expired values. Returns true if there may be more.
-pub(crate) fn expire(store: &mut Store, peers: &mut Peers, shared_log: Option<&SharedLog>, now: Now) -> bool {
+pub(crate) fn expire(
+    store: &mut Store,
+    replica: &Replica,
+    peers: &mut Peers,
+    shared_log: Option<&SharedLog>,
+    now: Now,
+) -> bool {
+    // A removal is a write. With a wrong time in the WAL, the next start would take the same wrong clock as verified.
+    if replica.only_reads() || replica.clock.is_unverified() {
+        return false;
+    }
     let mut others = members::others(store);
     let hidden = others.iter().map(|name| peers.get(*name).map_or(0, Peer::time)).min();
     let mut count =

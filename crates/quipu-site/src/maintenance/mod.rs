@@ -85,6 +85,25 @@ mod tests {
     }
 
     #[test]
+    fn a_site_removes_no_expired_key_while_its_clock_is_unverified() {
+        let mut paris = Host::new("paris");
+        let tokyo = paris.link_to("tokyo", 1);
+        paris.add_member("tokyo");
+        paris.store.write_format(FORMAT);
+        paris.at(1000).call("SET k v PX 100");
+        paris.step(Input::Tick);
+        let version = paris.store.version();
+        let now = paris.at(60_000).now;
+        paris.set_time(now);
+        paris.hear(tokyo, &version, 2000);
+        paris.step(Input::Tick);
+        paris.expire(now);
+        paris.cx().commit();
+        assert!(paris.is_clock_unverified());
+        assert_eq!(paris.store.version(), version);
+    }
+
+    #[test]
     fn an_expired_key_stays_for_an_absent_member_only_if_that_can_know_it() {
         // The key is written at 20 s. Tokyo has had no link to oslo since this time, or may still have one.
         for (since, is_kept) in [(Some(2000), false), (Some(19_000), true), (None, true)] {

@@ -125,7 +125,7 @@ impl Site {
     /// Removes some expired values that no member can prolong any more. Returns true if there may be more. Each tick does
     /// this once; a server can do it again between its clients.
     pub fn expire(&mut self, now: Now) -> bool {
-        !self.only_reads() && expiry::expire(&mut self.store, &mut self.peers, self.shared_log.as_ref(), now)
+        expiry::expire(&mut self.store, &self.replica, &mut self.peers, self.shared_log.as_ref(), now)
     }
 
     /// Makes the site save a snapshot as soon as it may, however short its WAL is.
@@ -253,7 +253,7 @@ impl Site {
         let sources = Sources { replica: cx.replica, peers, is_shared_log_open };
         homes.readiness.check(others, cx.store, sources, cx.now);
         homes.readiness.reduce_lag(cx.store, cx.now);
-        expiry::expire(cx.store, peers, shared_log.as_ref(), cx.now);
+        expiry::expire(cx.store, cx.replica, peers, shared_log.as_ref(), cx.now);
         expiry::announce_absence(peers, shared_log.as_ref(), cx);
         missing_values.request(peers, cx);
         membership.dial(peers, cx);
