@@ -1,4 +1,4 @@
-//! What a blocked client waits for. The store's commands never wait: if there is no element, the reply is a null, and the host lets its
+//! The condition of a blocked client. The store's commands never wait: if there is no element, the reply is a null, and the host lets its
 //! client wait.
 //!
 //! Imports: `command`, `database`, `keyspace`, `store`, `types`.

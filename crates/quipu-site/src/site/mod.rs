@@ -57,7 +57,7 @@ impl From<Store> for Opened {
     }
 }
 
-/// What the world provides for one step.
+/// The inputs and outputs of one step.
 struct Io<'a> {
     wal: &'a mut dyn Wal,
     now: Now,

@@ -1,4 +1,4 @@
-//! Who made a change, when, and what its author had seen.
+//! Causal metadata: the author of a change, its time, and the changes that its author had seen.
 //!
 //! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
 //! - `times.rs`: the times at which changes were made.

@@ -36,7 +36,7 @@ pub(crate) struct Object {
     pub(crate) expired: Option<Box<Expired>>,
 }
 
-/// What a change of an object needs from its store.
+/// The parts of the store that a change of an object needs.
 #[derive(Clone, Copy)]
 pub(crate) struct Env<'a> {
     pub(crate) history: &'a History,

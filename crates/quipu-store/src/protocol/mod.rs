@@ -1,4 +1,4 @@
-//! What all commands share: their arguments, replies and errors. The bytes of RESP are the host's job.
+//! The arguments, replies and errors of all commands. The bytes of RESP are the host's job.
 //!
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.

@@ -1,4 +1,4 @@
-//! What the host knows about the other sites. It decides which of them can become a home or get units of a stock.
+//! The host's view of the other sites. It decides which of them can become a home or get units of a stock.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `quipu repair`: mends a damaged data directory.
+//! `quipu repair`: recovers a damaged data directory.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
