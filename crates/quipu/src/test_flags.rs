@@ -172,6 +172,7 @@ impl TestFlags {
             idle_nodes: self.idle_nodes,
             max_operations: self.max_operations,
             delivery: self.delivery,
+            ..Options::default()
         };
         options.validate().map_err(Exit::usage)?;
         Ok(options)
@@ -179,7 +180,7 @@ impl TestFlags {
 }
 
 /// A random seed. It is short, because people may type it again.
-fn drawn_seed() -> u64 {
+pub(crate) fn drawn_seed() -> u64 {
     RandomState::new().hash_one("seed") % 1_000_000_000
 }
 
