@@ -82,6 +82,7 @@ impl AnalyzeCommand {
             seed: recorded.seed,
             names: Vec::new(),
             is_virtual: recorded.is_virtual,
+            has_logs: true,
         };
         let checked = recorded.judge();
         let (options, run) = (&recorded.options, &recorded.run);

@@ -28,11 +28,13 @@ pub(crate) struct Labels {
     pub seed: Option<u64>,
     /// True if the run was in virtual time. The command then repeats it exactly.
     pub is_virtual: bool,
+    /// True if the nodes have written their own logs. Otherwise a run in virtual time logs their messages.
+    pub has_logs: bool,
 }
 
 impl Labels {
     pub(crate) const fn new(node: String, command: String, options: &Options, is_virtual: bool) -> Self {
-        Self { node, command, names: Vec::new(), seed: Some(options.seed), is_virtual }
+        Self { node, command, names: Vec::new(), seed: Some(options.seed), is_virtual, has_logs: !is_virtual }
     }
 
     /// The names of the nodes: `n0 is alpha, n1 is beta`.
@@ -116,7 +118,7 @@ impl Finished<'_> {
         let told = if is_told { story::tell(run, checked) } else { Vec::new() };
         folder.write("results.json", &results).map_err(Exit::crash)?;
         folder.write_history(run).map_err(Exit::crash)?;
-        if labels.is_virtual && !run.trace.is_empty() {
+        if !labels.has_logs && !run.trace.is_empty() {
             folder.write_node_logs(&run.trace, options.node_count).map_err(Exit::crash)?;
         }
         if !run.trace.is_empty() {

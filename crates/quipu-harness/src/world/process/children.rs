@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::clock::Clock;
 use super::group::Group;
+use super::scheduler::Process;
 use super::tail::Tail;
 
 /// Maximum number of bytes per read from stdout. It is small, so that a node that floods its stdout cannot delay the
@@ -88,16 +89,15 @@ impl ChildProcess {
         thread::spawn(move || wait_for_end(process, &outlet));
         Self { child, group, stdin, tail, ended: None }
     }
+}
 
-    /// Queues a line for its stdin. Does nothing if the process has ended.
-    pub(super) fn write(&self, line: Vec<u8>) {
+impl Process for ChildProcess {
+    fn write(&self, line: Vec<u8>) {
         // Sending fails if the pipe is broken, which means that the process has ended. Another event reports that.
         let _ = self.stdin.send(line);
     }
 
-    /// Kills the process and everything that it started, unless it has ended by itself. Waits for the end and returns
-    /// the status.
-    pub(super) fn end(&mut self) -> Option<ExitStatus> {
+    fn end(&mut self) -> Option<ExitStatus> {
         if self.ended.is_none() {
             self.group.end();
             self.ended = self.child.wait().ok();
@@ -105,37 +105,24 @@ impl ChildProcess {
         self.ended
     }
 
-    /// Pauses the process.
-    pub(super) fn pause(&self) {
-        self.signal(Signal::STOP);
+    fn set_paused(&self, paused: bool) {
+        if self.ended.is_none() {
+            self.group.signal(if paused { Signal::STOP } else { Signal::CONT });
+        }
     }
 
-    /// Resumes the process.
-    pub(super) fn resume(&self) {
-        self.signal(Signal::CONT);
-    }
-
-    /// True if the process has ended.
-    pub(crate) fn has_ended(&self) -> bool {
+    fn has_ended(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
         self.ended.is_some()
             || matches!(waitid(WaitId::Pid(Pid::from_child(&self.child)), options), Ok(Some(_)))
     }
 
-    /// The process id.
-    pub(super) fn id(&self) -> u32 {
+    fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Its last lines on stderr.
-    pub(crate) fn tail(&self) -> Arc<Tail> {
+    fn tail(&self) -> Arc<Tail> {
         Arc::clone(&self.tail)
-    }
-
-    fn signal(&self, signal: Signal) {
-        if self.ended.is_none() {
-            self.group.signal(signal);
-        }
     }
 }
 

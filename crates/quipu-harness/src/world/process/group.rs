@@ -10,26 +10,26 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 /// A process group that is led by a child, until [`Group::end`].
 #[derive(Debug)]
-pub(super) struct Group {
+pub(crate) struct Group {
     leader: Pid,
     guard: Option<Child>,
 }
 
 impl Group {
-    pub(super) fn of(leader: &Child) -> Self {
+    pub(crate) fn of(leader: &Child) -> Self {
         let leader = Pid::from_child(leader);
         Self { leader, guard: start_guard(leader) }
     }
 
     /// Signals every process of the group. Must be called before the leader is reaped, because its id may then belong
     /// to another group.
-    pub(super) fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         // This fails only if the whole group has ended by itself.
         let _ = kill_process_group(self.leader, signal);
     }
 
     /// Kills the group and its guard. Must be called before the leader is reaped.
-    pub(super) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.signal(Signal::KILL);
         if let Some(mut guard) = self.guard.take() {
             let _ = guard.kill();

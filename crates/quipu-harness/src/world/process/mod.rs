@@ -11,15 +11,16 @@ pub(crate) mod children;
 mod clients;
 pub(crate) mod clock;
 pub(crate) mod folders;
-mod group;
+pub(crate) mod group;
 mod launch;
 pub(crate) mod mistakes;
 mod names;
 pub(crate) mod place;
 mod replies;
 mod routing;
+pub(crate) mod scheduler;
 mod start;
-mod tail;
+pub(crate) mod tail;
 mod world;
 
 pub use launch::{Launch, LaunchError, Problem};

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use quipu_node::Time;
 
-use super::children::ChildProcess;
 use super::mistakes::quoted;
+use super::scheduler::Process;
 use super::tail::Tail;
 use crate::words::counted;
 
 /// The state of a node: its current process, if one is running, and its lives so far.
 #[derive(Debug, Default)]
 pub(crate) struct Place {
-    pub(crate) process: Option<ChildProcess>,
+    pub(crate) process: Option<Box<dyn Process>>,
     pub(crate) paused: bool,
     /// The end of its last pause.
     pub(super) resumed: Option<Time>,
@@ -24,8 +24,8 @@ pub(crate) struct Place {
 
 impl Place {
     /// Begins a new life with a process that was just started.
-    pub(crate) fn begin(&mut self, process: ChildProcess, now: Time) {
-        self.process = Some(process);
+    pub(crate) fn begin(&mut self, process: impl Process + 'static, now: Time) {
+        self.process = Some(Box::new(process));
         self.paused = false;
         self.lives.push(Life { began: now, ..Life::default() });
     }
@@ -34,10 +34,8 @@ impl Place {
     pub(crate) fn set_paused(&mut self, paused: bool, now: Time) -> bool {
         let Some(process) = self.process.as_ref().filter(|_| self.paused != paused) else { return false };
         self.paused = paused;
-        if paused {
-            process.pause();
-        } else {
-            process.resume();
+        process.set_paused(paused);
+        if !paused {
             self.resumed = Some(now);
         }
         true

@@ -13,7 +13,7 @@ use quipu_sim::{Endpoint, Envelope, Intent, Passage, TraceEvent, TraceKind};
 use super::mistakes::{hint, quoted};
 use super::world::ProcessWorld;
 use crate::history::MistakeKind;
-use crate::world::label;
+use crate::world::{World, label};
 
 /// The body of a message and the sender that it names.
 ///
@@ -64,7 +64,7 @@ impl ProcessWorld {
                     let problem = format!("its `src` is {src} instead of {me}{swapped}");
                     self.mistakes.note(node, MistakeKind::WrongSource, || example(&problem));
                 }
-                self.post(self.clock.now(), me, to, letter);
+                self.post(self.now(), me, to, letter);
             }
             Err(Refusal::Mistake(kind, problem)) => self.refuse(node, life, kind, || example(&problem)),
             Err(Refusal::Excused) => {}
@@ -127,7 +127,7 @@ impl ProcessWorld {
         if self.nodes[usize::from(node)].was_paused_since(open.asked) {
             return Refusal::Excused;
         }
-        let late = self.clock.now().since(open.asked).as_secs_f64();
+        let late = self.now().since(open.asked).as_secs_f64();
         let waited = gone.closed.since(open.asked).as_secs_f64();
         let problem = format!(
             "answers {open} of {dest} {late:.3} s after it was asked; the client had given up after {waited:.3} s"

@@ -11,21 +11,21 @@ use super::launch::{Launch, LaunchError};
 use super::names::NodeNames;
 use crate::history::{LastWords, Mistake};
 
-/// A cluster of child processes that run the same program.
+/// A cluster of child processes that run the same program. `P` is the program: a [`Launch`] in real time.
 #[derive(Clone, Debug)]
-pub struct ProcessConfig {
+pub struct ProcessConfig<P = Launch> {
     /// The program to start.
-    pub launch: Launch,
+    pub launch: P,
     /// Number of nodes: n0, n1, ...
     pub node_count: u16,
     /// The names of the nodes in messages.
     pub names: NodeNames,
-    /// The network between them. Its `hop` should be zero: real processes take their own time.
+    /// The network between them. In real time its `hop` should be zero: processes take their own time.
     pub network: NetworkConfig,
     /// Consistency model of `seq-kv`.
     pub seq_kv: SeqKvModel,
-    /// Seed of the random choices of the network and the services. It does not determine a run, because nodes behave
-    /// randomly too.
+    /// Seed of the random choices of the network and the services. In real time it does not determine a run, because
+    /// nodes behave randomly too.
     pub seed: u64,
     /// The folder for the nodes' logs. It must exist.
     pub logs: PathBuf,
@@ -40,6 +40,27 @@ pub struct ProcessConfig {
     pub like_maelstrom: bool,
     /// True if the stderr of nodes is repeated on our stderr.
     pub echo_stderr: bool,
+}
+
+impl<P> ProcessConfig<P> {
+    /// Separates the program from the rest.
+    pub(crate) fn split(self) -> (P, ProcessConfig<()>) {
+        let rest = ProcessConfig {
+            launch: (),
+            node_count: self.node_count,
+            names: self.names,
+            network: self.network,
+            seq_kv: self.seq_kv,
+            seed: self.seed,
+            logs: self.logs,
+            folders: self.folders,
+            init_within: self.init_within,
+            trace: self.trace,
+            like_maelstrom: self.like_maelstrom,
+            echo_stderr: self.echo_stderr,
+        };
+        (self.launch, rest)
+    }
 }
 
 /// The reason why a world of child processes could not be started.

@@ -69,7 +69,7 @@ impl Tail {
         telling(&state.lines)
     }
 
-    pub(super) fn push(&self, line: &str, now: Time) {
+    pub(crate) fn push(&self, line: &str, now: Time) {
         let mut state = self.lock();
         if state.lines.len() == KEPT_MAX {
             state.lines.pop_front();
@@ -79,7 +79,7 @@ impl Tail {
         state.lines.push_back(Line { text: line.chars().take(LINE_CHARS).collect(), is_after_pause });
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.lock().closed = true;
         self.closed.notify_all();
     }

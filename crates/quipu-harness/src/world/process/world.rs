@@ -4,40 +4,33 @@
 //! One thread handles everything, so no state is locked.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use quipu_maelstrom::{Init, ReplyShape, encode_init, encode_request};
 use quipu_node::{NodeId, Request, Rng, Time};
 use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Services, TraceEvent, TraceKind};
 
-use super::children::{ChildEvent, ChildEventKind, ChildProcess};
+use super::children::{ChildEvent, ChildEventKind};
 use super::clients::{Clients, Open};
-use super::clock::Clock;
 use super::folders;
 use super::mistakes::{MistakeBook, quoted};
 use super::place::{Exit, Place};
 use super::routing::Letter;
+use super::scheduler::{EVENTS_WAITING_MAX, NodeStart, RealTime, Scheduler};
 use super::start::{ProcessConfig, StartError};
 use crate::history::{Bodies, LastWords, Mistake, MistakeKind};
 use crate::maps::SlabMap;
 use crate::world::{Arrival, World};
 
-/// Maximum number of queued events from children. When the queue is full, the reading threads wait, and finally the
-/// children. It is small, so that a node that floods its stdout does not delay the others.
-const EVENTS_WAITING_MAX: usize = 16;
-
 /// Time for which the nodes' output is still read after a failed start, because it may explain the failure.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// Child processes in real time. They are killed when this value is dropped.
+/// A cluster of child processes. They are killed when this value is dropped.
 #[derive(Debug)]
 pub struct ProcessWorld {
-    pub(super) config: ProcessConfig,
-    pub(super) clock: Clock,
+    pub(super) config: ProcessConfig<()>,
+    scheduler: Box<dyn Scheduler>,
     pub(super) nodes: Vec<Place>,
-    events: Receiver<ChildEvent>,
-    tell: SyncSender<ChildEvent>,
     pub(super) network: Network<Letter>,
     pub(super) services: Services,
     pub(super) clients: Clients,
@@ -59,7 +52,15 @@ impl ProcessWorld {
     /// # Errors
     /// If a node does not start or does not answer in time. All nodes are then killed.
     pub fn start(config: ProcessConfig) -> Result<Self, StartError> {
-        let (tell, events) = sync_channel(EVENTS_WAITING_MAX);
+        let (launch, config) = config.split();
+        Self::start_with(config, Box::new(RealTime::new(launch)))
+    }
+
+    /// Like [`ProcessWorld::start`], with the clock and the processes of `scheduler`.
+    pub(crate) fn start_with(
+        config: ProcessConfig<()>,
+        scheduler: Box<dyn Scheduler>,
+    ) -> Result<Self, StartError> {
         let mut rng = Rng::new(config.seed);
         let network = Network::new(config.network.clone(), rng.fork());
         let mut services = Services::new(config.seq_kv, rng.fork());
@@ -67,9 +68,7 @@ impl ProcessWorld {
         let mut world = Self {
             nodes: (0..config.node_count).map(|_| Place::default()).collect(),
             config,
-            clock: Clock::start(),
-            events,
-            tell,
+            scheduler,
             network,
             services,
             clients: Clients::default(),
@@ -91,7 +90,7 @@ impl ProcessWorld {
 
     /// The ids of the running processes, by node.
     pub fn process_ids(&self) -> Vec<Option<u32>> {
-        self.nodes.iter().map(|node| node.process.as_ref().map(ChildProcess::id)).collect()
+        self.nodes.iter().map(|node| node.process.as_ref().map(|process| process.id())).collect()
     }
 
     fn await_inits(&mut self) -> Result<(), StartError> {
@@ -103,8 +102,8 @@ impl ProcessWorld {
         if !failed(self) {
             return Ok(());
         }
-        let until = self.clock.now() + LAST_WORDS;
-        while self.clock.now() < until {
+        let until = self.scheduler.now() + LAST_WORDS;
+        while self.scheduler.now() < until {
             self.turn(until);
         }
         self.stop_all();
@@ -122,11 +121,9 @@ impl ProcessWorld {
         let path = self.config.logs.join(format!("{name}.log"));
         let log = folders::open_log(&path, life).map_err(unwritable(path))?;
         let echo = self.config.echo_stderr.then_some(name);
-        let child = self.config.launch.start(&folder, &[])?;
-        let began = self.clock.now();
-        let process = ChildProcess::new(child, node, life, log, echo, &self.tell);
-        self.nodes[usize::from(node)].begin(process, began);
-        self.send_init(node, began, life);
+        let start = NodeStart { node, life, directory: folder, log, echo };
+        self.scheduler.start(start, &mut self.nodes[usize::from(node)])?;
+        self.send_init(node, self.scheduler.now(), life);
         Ok(())
     }
 
@@ -144,7 +141,7 @@ impl ProcessWorld {
 
     /// Handles everything that is due. If nothing is, waits for one event, but not longer than `until`.
     fn turn(&mut self, until: Time) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         self.expire_inits(now);
         let mut idle = now < until;
         while let Some(passage) = self.network.poll(now) {
@@ -156,8 +153,7 @@ impl ProcessWorld {
         }
         let inits = self.initialising.values().min().copied();
         let due = [Some(until), self.network.next_due(), inits].into_iter().flatten().min().unwrap_or(until);
-        // This world holds a sender itself, so the only possible error is a timeout.
-        if let Ok(event) = self.events.recv_timeout(due.since(now)) {
+        if let Some(event) = self.scheduler.next_event(due) {
             self.take_event(event);
         }
     }
@@ -189,7 +185,7 @@ impl ProcessWorld {
                 }
             }
             ChildEventKind::Beginning(text) => {
-                self.nodes[usize::from(node)].lives[life].beginning = Some((text, self.clock.now()));
+                self.nodes[usize::from(node)].lives[life].beginning = Some((text, self.scheduler.now()));
             }
             // An incomplete line from a killed node is not a mistake.
             ChildEventKind::LastLine(line) => {
@@ -203,7 +199,7 @@ impl ProcessWorld {
 
     /// Handles the end of a process. If it was not killed, this is recorded as an exit.
     fn take_end(&mut self, node: u16, life: usize) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         let place = &mut self.nodes[usize::from(node)];
         if place.lives[life].killed || place.lives.len() != life + 1 {
             return;
@@ -216,7 +212,7 @@ impl ProcessWorld {
     }
 
     fn kill_node(&mut self, node: u16) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         if !self.stop_node(node) {
             return;
         }
@@ -243,7 +239,7 @@ impl ProcessWorld {
             return;
         }
         self.network.set_down(node, false);
-        self.happened(self.clock.now(), node, TraceKind::Restarted, "restarted");
+        self.happened(self.scheduler.now(), node, TraceKind::Restarted, "restarted");
         if let Err(error) = self.start_node(node) {
             // The program was started before. If it has disappeared meanwhile, the node stays down.
             self.network.set_down(node, true);
@@ -252,7 +248,7 @@ impl ProcessWorld {
     }
 
     fn set_paused(&mut self, node: u16, paused: bool) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         if self.nodes[usize::from(node)].set_paused(paused, now) {
             let (kind, word) =
                 if paused { (TraceKind::Paused, "paused") } else { (TraceKind::Resumed, "resumed") };
@@ -264,15 +260,13 @@ impl ProcessWorld {
     fn stop_all(&mut self) {
         // The number of events is limited, because a node that floods its stdout always has another one.
         for _ in 0..EVENTS_WAITING_MAX {
-            match self.events.try_recv() {
-                Ok(event) => self.take_event(event),
-                Err(_) => break,
-            }
+            let Some(event) = self.scheduler.next_event(self.scheduler.now()) else { break };
+            self.take_event(event);
         }
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         for node in 0..self.config.node_count {
             let place = &self.nodes[usize::from(node)];
-            let tail = place.process.as_ref().map(ChildProcess::tail);
+            let tail = place.process.as_ref().map(|process| process.tail());
             let silence = place.lives.last().and_then(|life| life.silence(now));
             if !self.stop_node(node) {
                 continue;
@@ -303,11 +297,11 @@ impl ProcessWorld {
 
 impl World for ProcessWorld {
     fn now(&self) -> Time {
-        self.clock.now()
+        self.scheduler.now()
     }
 
     fn request(&mut self, client: u32, node: u16, msg_id: i64, request: &Request, shape: ReplyShape) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         let open = Open { node, msg_id, shape, request: Some(request.clone()), asked: now, instead: None };
         self.note_vain_wait(client);
         self.clients.ask(client, open);
@@ -317,7 +311,7 @@ impl World for ProcessWorld {
 
     fn close_client(&mut self, client: u32) {
         self.note_vain_wait(client);
-        self.clients.close(client, self.clock.now());
+        self.clients.close(client, self.scheduler.now());
     }
 
     fn run_until(&mut self, until: Time) -> Option<Arrival> {
@@ -327,14 +321,14 @@ impl World for ProcessWorld {
                 return Some(arrival);
             }
             self.turn(until);
-            if self.arrivals.is_empty() && self.clock.now() >= until {
+            if self.arrivals.is_empty() && self.scheduler.now() >= until {
                 return None;
             }
         }
     }
 
     fn inject(&mut self, fault: &Fault) {
-        let now = self.clock.now();
+        let now = self.scheduler.now();
         if self.config.trace {
             let nobody = Endpoint::Node(0);
             let label = fault.to_string();

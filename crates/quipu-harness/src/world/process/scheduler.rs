@@ -1,0 +1,104 @@
+//! The interface between the event loop and the processes of its nodes, and its implementation for real time.
+//!
+//! The module `lockstep` implements it for virtual time.
+
+use std::fmt::Debug;
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+
+use quipu_node::Time;
+
+use super::children::{ChildEvent, ChildProcess};
+use super::clock::Clock;
+use super::launch::{Launch, LaunchError};
+use super::place::Place;
+use super::tail::Tail;
+
+/// Maximum number of queued events from children. When the queue is full, the reading threads wait, and finally the
+/// children. It is small, so that a node that floods its stdout does not delay the others.
+pub(super) const EVENTS_WAITING_MAX: usize = 16;
+
+/// The clock of a world, and the source of its processes.
+pub(crate) trait Scheduler: Debug {
+    /// The current time.
+    fn now(&self) -> Time;
+
+    /// Starts a node's process and puts it into `place`.
+    fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError>;
+
+    /// Lets the processes run until one has an event, but not beyond `until`.
+    fn next_event(&mut self, until: Time) -> Option<ChildEvent>;
+}
+
+/// The parameters of one start of a node.
+#[derive(Debug)]
+pub(crate) struct NodeStart {
+    pub(crate) node: u16,
+    /// The number of the node's start, from 0.
+    pub(crate) life: usize,
+    /// The node's working directory.
+    pub(crate) directory: PathBuf,
+    /// The file for its stderr.
+    pub(crate) log: File,
+    /// The name that prefixes its stderr lines on our stderr; `None` disables the echo.
+    pub(crate) echo: Option<String>,
+}
+
+/// The process of a node, from its start until it is reaped.
+pub(crate) trait Process: Debug {
+    /// Queues a line for its stdin. Does nothing if the process has ended.
+    fn write(&self, line: Vec<u8>);
+
+    /// Kills the process and everything that it started, unless it has ended by itself. Waits for the end and returns
+    /// the status.
+    fn end(&mut self) -> Option<ExitStatus>;
+
+    /// Pauses or resumes the process.
+    fn set_paused(&self, paused: bool);
+
+    /// True if the process has ended.
+    fn has_ended(&self) -> bool;
+
+    /// The process id.
+    fn id(&self) -> u32;
+
+    /// Its last lines on stderr.
+    fn tail(&self) -> Arc<Tail>;
+}
+
+/// The scheduler for real time: processes run freely.
+#[derive(Debug)]
+pub(super) struct RealTime {
+    launch: Launch,
+    clock: Clock,
+    events: Receiver<ChildEvent>,
+    sender: SyncSender<ChildEvent>,
+}
+
+impl RealTime {
+    pub(super) fn new(launch: Launch) -> Self {
+        let (sender, events) = sync_channel(EVENTS_WAITING_MAX);
+        Self { launch, clock: Clock::start(), events, sender }
+    }
+}
+
+impl Scheduler for RealTime {
+    fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError> {
+        let NodeStart { node, life, directory, log, echo } = start;
+        let child = self.launch.start(&directory, &[])?;
+        place.begin(ChildProcess::new(child, node, life, log, echo, &self.sender), self.now());
+        Ok(())
+    }
+
+    fn next_event(&mut self, until: Time) -> Option<ChildEvent> {
+        // This value holds a sender itself, so the only possible error is a timeout.
+        self.events.recv_timeout(until.since(self.now())).ok()
+    }
+}
