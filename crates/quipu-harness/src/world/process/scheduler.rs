@@ -48,7 +48,7 @@ pub(crate) struct NodeStart {
 }
 
 /// The process of a node, from its start until it is reaped.
-pub(crate) trait Process: Debug {
+pub(crate) trait Process: Debug + Send {
     /// Queues a line for its stdin. Does nothing if the process has ended.
     fn write(&self, line: Vec<u8>);
 
