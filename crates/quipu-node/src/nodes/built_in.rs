@@ -6,6 +6,7 @@ use std::str::FromStr;
 use super::full_state::FullState;
 use super::kind::NodeKind;
 use super::leader::{Conversation, Leader, LeaderSettings};
+use super::owned_logs::OwnedLogs;
 use super::quorum::Quorum;
 use super::settings::{Remedy, Settings, UnknownName};
 use crate::Node;
@@ -30,11 +31,20 @@ pub enum BuiltIn {
     Quorum,
     /// [`FullState`]
     FullState,
+    /// [`OwnedLogs::sharing_commits`]
+    ReplicatedKafka,
 }
 
 impl BuiltIn {
-    const LATER: [Self; 6] =
-        [Self::Leader, Self::LeaderCas, Self::LeaderLock, Self::LeaderLossy, Self::Quorum, Self::FullState];
+    const LATER: [Self; 7] = [
+        Self::Leader,
+        Self::LeaderCas,
+        Self::LeaderLock,
+        Self::LeaderLossy,
+        Self::Quorum,
+        Self::FullState,
+        Self::ReplicatedKafka,
+    ];
 
     /// All built-in nodes.
     pub fn all() -> impl Iterator<Item = Self> {
@@ -51,6 +61,7 @@ impl BuiltIn {
             Self::LeaderLossy => "leader-lossy",
             Self::Quorum => "quorum",
             Self::FullState => "full-state",
+            Self::ReplicatedKafka => "replicated-kafka",
         }
     }
 
@@ -66,6 +77,9 @@ impl BuiltIn {
             Self::LeaderLossy => "a counter at the first node, read and written back: loses updates",
             Self::Quorum => "a counter at the first node, which acknowledges an add once a majority has it",
             Self::FullState => "a gossiped counter whose nodes send their full state to random peers",
+            Self::ReplicatedKafka => {
+                "logs with one owner each; messages and committed offsets spread by gossip"
+            }
         }
     }
 
@@ -75,6 +89,7 @@ impl BuiltIn {
             Self::Kind(NodeKind::Gossip) => &["g-counter", "pn-counter", "counters"],
             Self::Kind(NodeKind::BoundedCounter) => &["bounded-counter", "counters"],
             Self::Kind(kind) => kind.serves(),
+            Self::ReplicatedKafka => &["kafka"],
             _ => &["g-counter", "pn-counter", "counters"],
         }
     }
@@ -111,6 +126,7 @@ impl BuiltIn {
             Self::LeaderLossy => leader(Conversation::Write),
             Self::Quorum => Box::new(Quorum::new(settings)),
             Self::FullState => Box::new(FullState::new(settings.gossip.flush, settings.gossip.fanout)),
+            Self::ReplicatedKafka => Box::new(OwnedLogs::sharing_commits(settings)),
         }
     }
 }

@@ -9,6 +9,8 @@
 //! *Crashes.* While an owner is down, nobody can send to its logs, and clients wait for their timeout. An owner writes
 //! each message to its disk before anyone else sees it. Committed offsets stay in the memory of the node that a client
 //! asked. The protocol lets a node forget them; clients then read messages again.
+//!
+//! `replicated-kafka` also writes committed offsets to the disk and gossips them. The highest offset of a log wins.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -39,6 +41,8 @@ pub struct OwnedLogs {
     /// The offsets of the messages by boot number and count.
     placed: BTreeMap<(u64, u64), u64>,
     committed: LogOffsets,
+    /// True if commits are entries too, each a pair of log and offset.
+    shares_commits: bool,
     /// The clients that wait until their message is in its log, by count.
     waiting: IdMap<(ReplyTo, Arc<str>, Value)>,
     count: u64,
@@ -61,9 +65,15 @@ impl OwnedLogs {
             logs: BTreeMap::new(),
             placed: BTreeMap::new(),
             committed: LogOffsets::new(),
+            shares_commits: false,
             waiting: IdMap::new(),
             count: 0,
         }
+    }
+
+    /// Creates a node without messages that replicates committed offsets too.
+    pub fn sharing_commits(settings: &Settings) -> Self {
+        Self { shares_commits: true, ..Self::new(settings) }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: LogRequest) {
@@ -76,8 +86,11 @@ impl OwnedLogs {
             LogRequest::Poll(offsets) => LogReply::Polled(self.poll(offsets)),
             LogRequest::CommitOffsets(offsets) => {
                 for (key, offset) in offsets {
-                    let committed = self.committed.entry(key).or_default();
-                    *committed = offset.max(*committed);
+                    if self.raise_committed(Arc::clone(&key), offset) && self.shares_commits {
+                        let entry = Value::List([Value::Text(key), offset.into()].into());
+                        let Ok(_) =
+                            self.entries.change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
+                    }
                 }
                 LogReply::OffsetsCommitted
             }
@@ -87,6 +100,15 @@ impl OwnedLogs {
             }
         };
         cx.reply(from, Reply::Log(reply));
+    }
+
+    /// Raises the committed offset of a log. Returns false if it was at least as high already.
+    fn raise_committed(&mut self, key: Arc<str>, offset: u64) -> bool {
+        let is_higher = self.committed.get(&key).is_none_or(|committed| *committed < offset);
+        if is_higher {
+            self.committed.insert(key, offset);
+        }
+        is_higher
     }
 
     /// The messages without a gap from each offset on. Gossip may deliver later messages first.
@@ -133,8 +155,15 @@ impl OwnedLogs {
         self.learn(cx, &made);
     }
 
-    /// Sorts new messages into their logs, and answers the clients that have sent them.
+    /// Sorts new messages into their logs, and answers the clients that have sent them. Applies new commits.
     fn learn(&mut self, cx: &mut Cx<'_>, news: &GSet<Value>) {
+        for entry in news.iter() {
+            if let Some([Value::Text(key), offset]) = entry.as_list()
+                && let Some(offset) = offset.as_int().and_then(|offset| u64::try_from(offset).ok())
+            {
+                self.raise_committed(Arc::clone(key), offset);
+            }
+        }
         for Entry { key, offset, message, id } in news.iter().filter_map(Entry::of) {
             self.logs.entry(key).or_default().insert(offset, message);
             self.placed.insert(id, offset);
