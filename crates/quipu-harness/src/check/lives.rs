@@ -12,6 +12,7 @@ use quipu_sim::Fault;
 
 use crate::history::{
     Action, CLIENT_TIMEOUT, HistoryEvent, LatencyDistribution, Operation, Options, Outcome, events,
+    fault_window,
 };
 use crate::maps::SlabMap;
 use crate::sort;
@@ -24,6 +25,8 @@ pub(crate) struct Lives {
     /// The times at which each node began a new life, or may have. If a node exited by itself, only its restart is
     /// known.
     starts: SlabMap<u16, Vec<Time>>,
+    /// The spans in which links between nodes, or to the services, were cut.
+    cuts: Vec<Span>,
     /// The longest time that a message is in transit, not counting pauses of its receiver.
     under_way: Duration,
     options: Options,
@@ -46,6 +49,7 @@ impl Lives {
             outages: SlabMap::new(),
             pauses: Vec::new(),
             starts: SlabMap::new(),
+            cuts: cuts(faults),
             under_way: under_way(options, faults),
             options: options.clone(),
         };
@@ -97,6 +101,12 @@ impl Lives {
         let outages = self.outages.get(&op.node).into_iter().flatten();
         let pauses = self.pauses.iter().filter(|(node, _)| *node == op.node).map(|(_, pause)| pause);
         !outages.chain(pauses).any(|span| span.from <= op.completed && op.invoked < span.to)
+    }
+
+    /// The end of the last partition before `at`, or `at` itself during a partition.
+    pub(crate) fn connected_since(&self, at: Time) -> Time {
+        let begun = self.cuts.iter().filter(|cut| cut.from <= at);
+        begun.map(|cut| cut.to.min(at)).max().unwrap_or(Time::ZERO)
     }
 
     /// True if the node did not restart between the two times, and so kept its memory.
@@ -159,6 +169,15 @@ impl Lives {
             pause.to = pause.to.min(at);
         }
     }
+}
+
+/// The spans of the partitions among `faults`, without those that cut no link.
+fn cuts(faults: &[(Time, Fault)]) -> Vec<Span> {
+    let windows = fault_window::effective_windows(faults, NEVER).into_iter();
+    let partitions = windows.filter(|window| window.kind.ends_with("partition"));
+    partitions
+        .map(|window| Span { from: Time::from_nanos(window.from), to: Time::from_nanos(window.to) })
+        .collect()
 }
 
 /// True if an answer came, although not a successful one. Without any answer, a client waits for its whole timeout.

@@ -5,6 +5,7 @@
 mod acceptable;
 mod cause;
 pub(crate) mod finals;
+mod goal;
 pub(crate) mod ledger;
 mod lives;
 pub(crate) mod names;
@@ -18,6 +19,7 @@ use serde_json::{Map, Value as Json, json};
 
 pub use acceptable::AcceptableSums;
 pub use cause::{Cause, CauseKind};
+pub use goal::Goal;
 pub(crate) use proof::words;
 pub use proof::{Link, Proof};
 pub use reads::{ReadCheck, Violation};
@@ -95,6 +97,8 @@ pub struct Finding {
     pub wrong_finals: Vec<u32>,
     /// The operations that contradict each other, as indices into the history.
     pub blamed: Vec<usize>,
+    /// The index of an operation whose reply shows the failure, if a single one does.
+    pub wrong_reply: Option<usize>,
     /// The smallest contradictions in the history, if the check looks for such.
     pub proofs: Vec<Proof>,
     /// The sums that final reads may show, if the workload is a counter.
@@ -124,6 +128,7 @@ impl Finding {
             final_reads: 0,
             wrong_finals: Vec::new(),
             blamed: Vec::new(),
+            wrong_reply: None,
             proofs: Vec::new(),
             acceptable: None,
             visible_after: None,
@@ -166,6 +171,8 @@ pub struct Checked {
     pub kinds: Vec<&'static str>,
     /// The causes of the failure, as far as the run's trace shows them. [`crate::cause::judge`] fills them in.
     pub causes: Vec<Cause>,
+    /// The goals of the run's challenge, if it has one.
+    pub goals: Vec<Goal>,
 }
 
 impl Checked {

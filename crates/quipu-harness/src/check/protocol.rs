@@ -11,7 +11,10 @@ impl Checked {
     /// A node that prints anything but messages to existing recipients fails the run, because Maelstrom ignores
     /// everything that the node says afterwards. It also does so after a reply that came too late, but that rarely
     /// changes the verdict, so a late reply is only reported.
+    ///
+    /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
     pub fn heed(&mut self, mistakes: &[Mistake]) {
+        self.heed_flood(mistakes);
         let unheard: Vec<_> = mistakes.iter().filter(|mistake| mistake.kind.deafens()).collect();
         let is_late = |mistake: &&Mistake| mistake.kind == MistakeKind::LateReply;
         let Some(first) = unheard.iter().find(|mistake| !is_late(mistake)).or(unheard.first()) else {
@@ -30,6 +33,19 @@ impl Checked {
         if validity == Validity::Invalid {
             self.kinds.push("a node broke the protocol");
         }
+    }
+
+    fn heed_flood(&mut self, mistakes: &[Mistake]) {
+        let floods = mistakes.iter().filter(|mistake| mistake.kind == MistakeKind::Flood);
+        let nodes: Vec<_> = floods.map(|mistake| &*mistake.node).collect();
+        if nodes.is_empty() {
+            return;
+        }
+        let sentence = format!("{} sent messages without end", nodes.join(", "));
+        let details = json!({ "flooding-nodes": nodes });
+        self.findings.insert(0, Finding::new("protocol", Validity::Invalid, details, Some(sentence)));
+        (self.verdict, self.maelstrom) = (Validity::Invalid, Validity::Unknown);
+        self.kinds.insert(0, "a node sends messages without end");
     }
 
     /// The sentence about the mistakes that [`Checked::heed`] found, if any.

@@ -4,6 +4,8 @@
 //! only with what its own node acknowledged and with what was invoked at all. They are reported separately from
 //! Maelstrom's verdict, and count only under `strict`.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::Lives;
@@ -68,8 +70,20 @@ impl ReadCheck {
 /// The check that no read shows what a node refused with a definite error.
 pub(crate) const REFUSALS: &str = "refusals";
 
+/// The check that every final read has an answer.
+pub(crate) const FINAL_READS_PRESENT: &str = "final-reads-present";
+
+/// The time that checks grant a write to become visible, if they demand no particular consistency model.
+pub(crate) const REPLICATION_LAG: Duration = Duration::from_secs(1);
+
 /// Checks that all nodes show the same after the quiet time, including the effects of operations without an answer.
-pub(crate) fn agreement<T: PartialEq>(finals: impl IntoIterator<Item = (usize, u16, T)>) -> ReadCheck {
+///
+/// `finals` are the acceptable final reads; the workload's own check reports the others. `all_values` includes those
+/// too. Returns `None` if only wrong reads differ, because the check would pass although the nodes disagree.
+pub(crate) fn agreement<T: PartialEq>(
+    finals: impl IntoIterator<Item = (usize, u16, T)>,
+    all_values: &[impl PartialEq],
+) -> Option<ReadCheck> {
     let mut check = ReadCheck::new("final-reads-agree");
     let mut finals = finals.into_iter();
     if let Some((_, first, expected)) = finals.next() {
@@ -78,7 +92,7 @@ pub(crate) fn agreement<T: PartialEq>(finals: impl IntoIterator<Item = (usize, u
             check.note(index, (shown != expected).then(text));
         }
     }
-    check
+    (check.violations > 0 || all_values.array_windows().all(|[one, next]| one == next)).then_some(check)
 }
 
 /// The checks that apply to every workload. `has_final_reads` is true if each client should read at the end.
@@ -93,7 +107,7 @@ pub(crate) fn of_all_workloads(
 
 /// Checks that every worker's final read has an answer.
 fn final_reads(history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new("final-reads-present");
+    let mut check = ReadCheck::new(FINAL_READS_PRESENT);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_final) {
         let problem = || {
             let why = match &op.outcome {

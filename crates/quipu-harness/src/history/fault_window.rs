@@ -1,8 +1,12 @@
 //! Faults as time intervals, for summaries and diagrams.
 
+use std::time::Duration;
+
 use quipu_node::Time;
 use quipu_sim::Fault;
 use serde::Serialize;
+
+use super::Run;
 
 /// A fault from its start to its end.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -33,6 +37,42 @@ pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
         open.to = ended.as_nanos();
     }
     windows
+}
+
+/// Like [`windows`], but without the partitions that cut no link.
+pub(crate) fn effective_windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
+    let starts = faults.iter().map(|(_, fault)| fault).filter(|fault| kind_of(fault).1);
+    let is_void =
+        |fault: &Fault| matches!(fault, Fault::Partition(partition) if partition.cuts().next().is_none());
+    starts
+        .zip(windows(faults, ended))
+        .filter(|(fault, _)| !is_void(fault))
+        .map(|(_, window)| window)
+        .collect()
+}
+
+/// The faults of one kind that had an effect during the load.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Occurred {
+    /// The kind, as in [`FaultWindow::kind`].
+    pub kind: &'static str,
+    /// The number of faults.
+    pub count: usize,
+    /// The part of the load for which they lasted.
+    pub duration: Duration,
+}
+
+/// The faults that occurred in a run, by kind. A partition that cuts no link does not count.
+pub fn occurred(run: &Run) -> Vec<Occurred> {
+    let mut occurred: Vec<Occurred> = Vec::new();
+    for window in effective_windows(&run.faults, run.ended) {
+        let duration = Time::from_nanos(window.to).min(run.healed).since(Time::from_nanos(window.from));
+        match occurred.iter_mut().find(|faults| faults.kind == window.kind) {
+            Some(faults) => (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration),
+            None => occurred.push(Occurred { kind: window.kind, count: 1, duration }),
+        }
+    }
+    occurred
 }
 
 /// Updates the descriptions of the active faults.

@@ -44,6 +44,8 @@ pub enum MistakeKind {
     NoInitOk,
     /// The node exited by itself. Maelstrom ends the run without results.
     Exited,
+    /// More messages to nodes and services than the harness can hold. It drops the rest. Maelstrom has no such limit.
+    Flood,
 }
 
 impl MistakeKind {
@@ -61,6 +63,7 @@ impl MistakeKind {
             Self::Silent => "printed nothing on stdout after init_ok",
             Self::NoInitOk => "did not answer init with init_ok",
             Self::Exited => "exited by itself",
+            Self::Flood => "sends messages without end, so those beyond the limit were dropped",
         }
     }
 }

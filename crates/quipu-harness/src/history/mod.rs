@@ -4,6 +4,7 @@
 
 mod action;
 mod bodies;
+mod challenge;
 pub mod fault_window;
 mod mistake;
 mod operation;
@@ -14,6 +15,7 @@ mod workload;
 
 pub use action::Action;
 pub use bodies::Bodies;
+pub use challenge::Challenge;
 pub use mistake::{LastWords, Mistake, MistakeKind};
 pub(crate) use operation::INTERRUPTED;
 pub use operation::{

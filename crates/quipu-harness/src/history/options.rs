@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{ConsistencyModels, Topology, Workload};
+use super::{Challenge, ConsistencyModels, Topology, Workload};
 
 /// The parameters of a test. [`Options::validate`] reports options that cannot work before anything runs.
 ///
@@ -77,6 +77,15 @@ pub struct Options {
     pub max_operations: Option<u64>,
     /// Queues: the number of times that each job may be done.
     pub delivery: Delivery,
+    /// True if the run leaves less to chance than Maelstrom's: the first partition splits the cluster for a while, and
+    /// final reads examine committed offsets and the replication of transactions.
+    ///
+    /// `--strict` and challenges set it. It is separate from `strict`, because saved strict runs without it must replay.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub thorough: bool,
+    /// The challenge whose goals count in the verdict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub challenge: Option<Challenge>,
 }
 
 impl Default for Options {
@@ -112,6 +121,8 @@ impl Default for Options {
             idle_nodes: 0,
             max_operations: None,
             delivery: Delivery::ExactlyOnce,
+            thorough: false,
+            challenge: None,
         }
     }
 }

@@ -82,9 +82,17 @@ pub struct Run {
     pub assumes_models: bool,
     /// True if the history has no times, so that only the order of its events counts. Latencies are unknown then.
     pub lacks_times: bool,
+    /// The names of the options that a history from a file reveals. The others have their defaults, which may be wrong.
+    /// `None` if all options are known.
+    pub known_options: Option<Vec<String>>,
 }
 
 impl Run {
+    /// True if the value of this option, named as in a saved run, is known.
+    pub fn knows_option(&self, name: &str) -> bool {
+        self.known_options.as_ref().is_none_or(|known| known.iter().any(|known| known == name))
+    }
+
     /// The number of messages between nodes and services per operation. `None` if the world did not see any message, as
     /// when it tests servers, or if there was no operation.
     pub fn messages_per_operation(&self) -> Option<f64> {

@@ -10,6 +10,7 @@ use quipu_sim::{Fault, Partition, PartitionKind};
 
 use super::edn;
 use super::event::{Event, EventKind};
+use super::options_of;
 use super::place::Place;
 use crate::history::{Named, Options, Workload};
 use crate::maps::inserted;
@@ -154,28 +155,46 @@ impl Settings {
         Self(String::from_utf8_lossy(&text[..text.len().min(LOG_BYTES)]).into_owned())
     }
 
-    /// The options with these settings.
-    pub(super) fn over(&self, options: Options) -> Options {
-        let nodes = u16::try_from(self.nodes().len()).ok().filter(|count| *count > 0);
-        let workers = self.get(":concurrency").and_then(|count| u32::try_from(count.as_int()?).ok());
-        let models = self.names(":consistency-models").and_then(|names| names.join(",").parse().ok());
-        let availability = match self.get(":availability") {
-            Some(Value::Text(total)) if &*total == "total" => Some(1.0),
-            Some(Value::Float(share)) => Some(share),
-            _ => None,
-        };
-        Options {
-            node_count: nodes.unwrap_or(options.node_count),
-            concurrency: workers.unwrap_or(options.concurrency),
-            consistency_models: models.unwrap_or(options.consistency_models),
-            availability,
-            ..options
+    /// Returns the options with these settings, and the names of those that were found. Invalid settings are skipped.
+    pub(super) fn over(&self, mut options: Options) -> (Options, Vec<&'static str>) {
+        let mut found = Vec::new();
+        for (name, value) in self.options() {
+            let Some(value) = value.and_then(|value| serde_json::to_value(value).ok()) else { continue };
+            let mut changed = serde_json::json!(options);
+            changed[name] = value;
+            if let Some(changed) = options_of(&changed).filter(|changed| changed.validate().is_ok()) {
+                options = changed;
+                found.push(name);
+            }
         }
+        (options, found)
     }
 
-    /// True if they contain the consistency models of transactions.
-    pub(super) fn tells_models(&self) -> bool {
-        self.get(":consistency-models").is_some()
+    /// The value of each option that Maelstrom has, under its name and in its form in a saved run.
+    fn options(&self) -> [(&'static str, Option<Value>); 13] {
+        let latency = |part: &str| self.get(":latency")?.get(part).cloned();
+        let availability = self.get(":availability").map(|share| match share.as_text() {
+            Some("total") => Value::Float(1.0),
+            _ => share,
+        });
+        [
+            ("node_count", self.names(":nodes").map(|nodes| (nodes.len() as u64).into())),
+            ("concurrency", self.get(":concurrency")),
+            ("rate", self.get(":rate")),
+            ("time_limit", self.get(":time-limit")),
+            ("latency", latency("mean")),
+            ("latency_dist", latency("dist")),
+            ("nemesis_interval", self.get(":nemesis-interval")),
+            ("topology", self.get(":topology")),
+            ("availability", availability),
+            (
+                "consistency_models",
+                self.names(":consistency-models").map(|names| Value::text(names.join(","))),
+            ),
+            ("key_count", self.get(":key-count")),
+            ("max_txn_length", self.get(":max-txn-length")),
+            ("max_writes_per_key", self.get(":max-writes-per-key")),
+        ]
     }
 
     /// The names of the nodes; none if they are unknown.

@@ -27,7 +27,9 @@ mod values;
 use std::path::{Path, PathBuf};
 
 use quipu_node::Time;
+use quipu_sim::{MessageCounts, NetworkStats};
 use serde::Deserialize;
+use serde_json::Value as Json;
 
 use crate::cause::judge;
 use crate::check::{Checked, ReadCheck};
@@ -78,7 +80,10 @@ pub struct Recorded {
 /// The parts of `results.json` that a history lacks.
 #[derive(Deserialize)]
 struct Results {
-    options: Options,
+    /// The options. Those of an analyzed history are incomplete.
+    options: Json,
+    #[serde(default)]
+    net: Json,
     node: String,
     #[serde(rename = "interrupted?", default)]
     interrupted: bool,
@@ -140,7 +145,37 @@ impl Recorded {
     }
 }
 
+impl Results {
+    /// The message counts, which are 0 if they are absent.
+    fn network(&self) -> NetworkStats {
+        let counts = |kind: &str| {
+            let count = |name: &str| self.net[kind][name].as_u64().unwrap_or(0);
+            MessageCounts {
+                send_count: count("send-count"),
+                recv_count: count("recv-count"),
+                msg_count: count("msg-count"),
+            }
+        };
+        NetworkStats { all: counts("all"), clients: counts("clients"), servers: counts("servers") }
+    }
+}
+
 impl Given {
+    /// The names of the options that are known: those `stored` with the run, those that every history shows, and those
+    /// that the caller gives.
+    fn known_options<'a>(&self, stored: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+        let others = [
+            ("workload", true),
+            ("concurrency", true),
+            ("strict", true),
+            ("consistency_models", self.consistency_models.is_some()),
+            ("node_count", self.node_count.is_some()),
+            ("availability", self.availability.is_some()),
+        ];
+        let others = others.into_iter().filter_map(|(name, is_known)| is_known.then_some(name));
+        stored.into_iter().chain(others).map(str::to_owned).collect()
+    }
+
     /// The options with those that the caller gives.
     fn over(&self, mut options: Options) -> Result<Options, String> {
         options.workload = self.workload.unwrap_or(options.workload);
@@ -164,21 +199,30 @@ fn of_quipu(
     // Without valid results, the options are guessed.
     let results = place.beside("results.json");
     let results: Option<Results> = results.and_then(|text| serde_json::from_slice(&text).ok());
-    let saved = match &results {
-        Some(results) => results.options.clone(),
+    let stored = results.as_ref().and_then(|results| options_of(&results.options));
+    let results = results.filter(|_| stored.is_some());
+    let names =
+        results.as_ref().and_then(|results| results.options.as_object()).into_iter().flat_map(|it| it.keys());
+    let known_options = Some(given.known_options(names.map(String::as_str)));
+    let mut run = Run { known_options, ..Run::default() };
+    let saved = match stored {
+        Some(stored) if run.knows_option("node_count") => stored,
+        Some(stored) => {
+            let given = Given { workload: Some(stored.workload), ..Given::default() };
+            Options { node_count: guessed(place, &events, &given)?.node_count, ..stored }
+        }
         None => guessed(place, &events, given)?,
     };
     let options = given.over(saved)?;
-    let history = pairs::operations(&events, &options, |event| event.value.clone())?;
-    let assumes_models =
-        options.workload.has_transactions() && given.consistency_models.is_none() && results.is_none();
-    let faults = events.iter().filter_map(Event::fault).collect();
-    let mut run = Run { history, faults, assumes_models, ..Run::default() };
+    run.history = pairs::operations(&events, &options, |event| event.value.clone())?;
+    run.assumes_models = options.workload.has_transactions() && !run.knows_option("consistency_models");
+    run.faults = events.iter().filter_map(Event::fault).collect();
     set_times(&mut run, &events);
     let mut recorded = Recorded::new(&place.file, options, run);
     if let Some(results) = results {
+        recorded.run.network = results.network();
         recorded.node = Some(results.node);
-        recorded.seed = Some(recorded.options.seed);
+        recorded.seed = recorded.run.knows_option("seed").then_some(recorded.options.seed);
         recorded.is_virtual = results.command.is_none();
         recorded.heeds_mistakes = results.protocol.is_some();
         recorded.run.mistakes = results.mistakes;
@@ -191,8 +235,8 @@ fn of_quipu(
 fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Recorded, String> {
     let Events { list: mut events, is_timed, is_whole, .. } = read;
     let settings = maelstrom::Settings::new(place);
-    let tells_models = settings.tells_models();
-    let options = given.over(settings.over(guessed(place, &events, given)?))?;
+    let (options, logged) = settings.over(guessed(place, &events, given)?);
+    let options = given.over(options)?;
     if options.workload == Workload::Kafka {
         kafka::make_own(&mut events, is_whole);
     }
@@ -206,12 +250,16 @@ fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Record
         finals::mark(&mut history, is_timed, is_whole);
     }
     let faults = maelstrom::partitions(&events, &settings.nodes());
-    let assumes_models =
-        options.workload.has_transactions() && given.consistency_models.is_none() && !tells_models;
-    let mut run = Run { history, faults, assumes_models, ..Run::default() };
+    let mut run = Run { history, faults, known_options: Some(given.known_options(logged)), ..Run::default() };
+    run.assumes_models = options.workload.has_transactions() && !run.knows_option("consistency_models");
     set_times(&mut run, &events);
     let unrecorded = if options.workload == Workload::Kafka { kafka::UNRECORDED } else { &[] };
     Ok(Recorded { node: settings.program(), unrecorded, ..Recorded::new(&place.file, options, run) })
+}
+
+/// Reads options from their JSON. Missing ones get their defaults.
+fn options_of(json: &Json) -> Option<Options> {
+    serde_json::from_slice(json.to_string().as_bytes()).ok()
 }
 
 /// The options that follow from the history itself and from its place.

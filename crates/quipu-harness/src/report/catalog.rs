@@ -35,7 +35,7 @@ struct Results {
     #[serde(rename = "interrupted?", default)]
     interrupted: bool,
     node: String,
-    seed: u64,
+    seed: Option<u64>,
     stats: Stats,
     #[serde(rename = "failure-kinds", default)]
     failure_kinds: Vec<String>,

@@ -4,6 +4,8 @@
 
 #[cfg(not(target_family = "wasm"))]
 pub mod catalog;
+#[cfg(not(target_family = "wasm"))]
+pub mod edn;
 pub mod messages;
 pub mod page;
 pub mod results;

@@ -13,7 +13,7 @@ use quipu_sim::MessageCounts;
 /// wall-clock value.
 ///
 /// Keys follow Maelstrom's result map where it has an equivalent (`valid?`, `stats`, `availability`, `net`,
-/// `workload`).
+/// `workload`). Message counts and options that a stored history does not reveal are absent.
 pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> Json {
     let mut results = Map::new();
     // A node that exited by itself makes the run a crash, which is never valid, because later requests were not tested.
@@ -27,8 +27,14 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
         results.insert("consistency-models-assumed?".into(), json!(true));
     }
     results.insert("node".into(), json!(node));
-    results.insert("seed".into(), json!(options.seed));
-    results.insert("options".into(), json!(options));
+    if run.knows_option("seed") {
+        results.insert("seed".into(), json!(options.seed));
+    }
+    let mut known_options = json!(options);
+    if let Some(known_options) = known_options.as_object_mut() {
+        known_options.retain(|name, _| run.knows_option(name));
+    }
+    results.insert("options".into(), known_options);
     for finding in &checked.findings {
         results.insert(finding.name.into(), finding.to_json());
     }
@@ -36,10 +42,16 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     results.insert("reads".into(), Json::Object(reads));
     results.insert("failure-kinds".into(), json!(checked.kinds));
     results.insert("causes".into(), checked.causes.iter().map(|cause| cause.to_json(run)).collect());
-    results.insert("net".into(), network(run));
+    // Counts of 0 would pass any limit that a script sets.
+    if run.network.all.send_count > 0 {
+        results.insert("net".into(), network(run));
+    }
     let latencies = if run.lacks_times { Json::Null } else { latencies(&run.history) };
     results.insert("latency-ms".into(), latencies);
     results.insert("faults".into(), json!(fault_window::windows(&run.faults, run.ended)));
+    let occurred =
+        fault_window::occurred(run).into_iter().map(|faults| (faults.kind.into(), json!(faults.count)));
+    results.insert("fault-counts".into(), Json::Object(inserted(occurred)));
     results.insert("mistakes".into(), json!(run.mistakes));
     Json::Object(results)
 }

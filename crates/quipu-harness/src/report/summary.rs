@@ -1,10 +1,14 @@
 //! The summary that a person reads after a run.
 
+mod exchange;
+mod faults;
+mod traffic;
+
 use std::fmt::Write as _;
 
 use super::results::sorted_latencies;
 use crate::cause;
-use crate::check::{Checked, Finding, ReadCheck, Validity};
+use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
 use crate::history::{Action, Options, Run};
 use crate::sort;
 use crate::statistics::quantile;
@@ -18,14 +22,17 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
         lines.push(format!("interrupted  after {seconds:.1} s; the results cover the run until then"));
     }
     lines.extend([operations(checked), availability(options, checked)]);
+    lines.push(faults::line(options, run));
     lines.extend(model(options, run));
     lines.extend(latencies(run));
     lines.extend(messages(run));
+    lines.extend(traffic::line(run));
     lines.extend(findings(run, checked));
     lines.extend(proof(run, checked));
     lines.extend(difference(checked));
     lines.extend(final_values(run, checked));
     lines.extend(reads(options, checked));
+    lines.extend(exchange::lines(options, run, checked));
     // Nodes may answer with anything.
     for line in &mut lines {
         *line = printable(line, LINE_CHARS);
@@ -34,6 +41,25 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.extend(last_words(run, checked));
     lines.extend(cause::lines(&checked.causes));
     lines
+}
+
+/// The goals of a challenge as a table: each demand beside its measured value, and the harnesses that check it.
+pub fn goals(checked: &Checked) -> Vec<String> {
+    let row = |goal: &Goal| {
+        let checker = match (goal.validity, goal.is_beyond_maelstrom) {
+            (None, _) => "",
+            (_, true) => "Quipu only",
+            (_, false) => "Maelstrom too",
+        };
+        [goal.status().into(), goal.demand.clone(), goal.measured.clone(), checker.into()]
+    };
+    let heading = ["result", "goal", "measured", "checked by"].map(String::from);
+    let rows: Vec<_> = [heading].into_iter().chain(checked.goals.iter().map(row)).collect();
+    let [demands, values] = [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let line = |[status, demand, measured, checker]: &[String; 4]| {
+        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {checker}").trim_end().to_owned()
+    };
+    if checked.goals.is_empty() { Vec::new() } else { rows.iter().map(line).collect() }
 }
 
 /// Maximum length of a line that may contain answers of nodes.
@@ -119,7 +145,9 @@ fn messages(run: &Run) -> Option<String> {
 
 /// The violations that the workload's checks found, and the visibility latencies of sets.
 fn findings(run: &Run, checked: &Checked) -> Vec<String> {
-    let mut lines: Vec<_> = checked.findings.iter().filter_map(complaint).collect();
+    // The goals of a challenge have their own table.
+    let findings = checked.findings.iter().filter(|finding| finding.name != Checked::CHALLENGE);
+    let mut lines: Vec<_> = findings.filter_map(complaint).collect();
     let visible_after = checked.workload().visible_after.as_ref().filter(|_| !run.lacks_times);
     if let Some(latencies) = visible_after.filter(|latencies| !latencies.is_empty()) {
         let at = |share: f64| quantile(latencies, share).unwrap_or_default();
@@ -176,11 +204,12 @@ fn final_values(run: &Run, checked: &Checked) -> Vec<String> {
 /// The results of the additional checks of every read.
 fn reads(options: &Options, checked: &Checked) -> Vec<String> {
     let mut lines = Vec::new();
-    let counts = if options.strict { "counts" } else { "counts only with --strict" };
     for check in &checked.reads {
         if check.violations == 0 {
             continue;
         }
+        let counts = options.strict || checked.requires(check.name);
+        let counts = if counts { "counts" } else { "counts only with --strict" };
         let example = check.examples.first().map_or("", |example| &example.text);
         lines.push(format!(
             "every read   {}: {} of {} wrong ({counts}), e.g. {example}",

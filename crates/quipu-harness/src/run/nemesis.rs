@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_node::Rng;
-use quipu_sim::{Fault, Partition};
+use quipu_sim::{Fault, Partition, PartitionKind};
 
 use crate::history::{NemesisKind, Options, TimedFault};
 use crate::sort;
@@ -13,6 +13,9 @@ use crate::sort;
 /// Each kind alternates between start and stop independently. The first start is at time 0. Each next step follows
 /// after a uniform random time of up to 2 intervals, as in Jepsen's nemesis packages. If all nodes are down or paused,
 /// they come back sooner.
+///
+/// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore splits
+/// the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.
 pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
     let mut faults = Vec::new();
     for kind in &options.nemesis {
@@ -20,20 +23,34 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
         let mut started = false;
         while at < options.load_span() {
             let fault = if started { kind.stop(options) } else { Some(kind.start(options, rng)) };
-            let Some(fault) = fault else { break };
+            let Some(mut fault) = fault else { break };
             started = !started;
             let interval = Duration::from_secs_f64(options.nemesis_interval);
-            let step = rng.uniform(if stops_everything(&fault, options) {
+            let mut step = rng.uniform(if stops_everything(&fault, options) {
                 interval / OUTAGE_SHARE
             } else {
                 interval
             });
+            if let Fault::Partition(partition) = &mut fault
+                && options.thorough
+                && at.is_zero()
+            {
+                if !splits(partition) {
+                    *partition = Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
+                }
+                step = step.max(interval.min(options.load_span() / 4));
+            }
             faults.push(TimedFault { at, fault });
             at += step;
         }
     }
     sort::by_key(&mut faults, |timed| timed.at);
     faults
+}
+
+/// True if a partition leaves no path between its two sides. Messages can travel around the cuts of a ring.
+fn splits(partition: &Partition) -> bool {
+    partition.kind != PartitionKind::MajoritiesRing && partition.cuts().next().is_some()
 }
 
 /// Factor by which an outage of all nodes is shorter than other faults, because nothing is tested while no node runs.
@@ -110,4 +127,29 @@ fn some_nodes(count: u16, rng: &mut Rng) -> Vec<u16> {
     nodes.truncate(usize::from(size.max(1)));
     sort::ascending(&mut nodes);
     nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// True if the first partition splits the cluster for a quarter of the load.
+    fn begins_with_split(options: &Options, seed: u64) -> bool {
+        let faults = schedule(options, &mut Rng::new(seed));
+        matches!(&faults[0].fault, Fault::Partition(partition) if splits(partition))
+            && faults.get(1).is_none_or(|heal| heal.at >= options.load_span() / 4)
+    }
+
+    #[test]
+    fn only_a_thorough_run_is_sure_to_split_the_cluster() {
+        for node_count in [2, 3, 5, 25] {
+            let nemesis = vec![NemesisKind::Partition];
+            let plain = Options { node_count, nemesis, time_limit: 20, ..Options::default() };
+            let thorough = Options { thorough: true, ..plain.clone() };
+            assert!(!(0..100).all(|seed| begins_with_split(&plain, seed)), "{node_count} nodes");
+            for seed in 0..100 {
+                assert!(begins_with_split(&thorough, seed), "{node_count} nodes, seed {seed}");
+            }
+        }
+    }
 }

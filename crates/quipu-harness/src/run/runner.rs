@@ -53,8 +53,13 @@ pub fn run(
     }
     runner.load();
     runner.recover(matches!(plan, Plan::Random));
-    if rules(options.workload).has_final_reads() && !final_reads.is_empty() {
+    let probes = runner.plan_probes(&final_reads);
+    let has_final_reads = rules(options.workload).has_final_reads() && !final_reads.is_empty();
+    if has_final_reads || !probes.is_empty() {
         runner.quiet();
+        runner.probe(probes);
+    }
+    if has_final_reads {
         runner.final_reads(&final_reads);
     }
     Ok(runner.end())
@@ -247,6 +252,38 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// The additional final reads of a thorough run. For each node, the first of its `workers` does them.
+    fn plan_probes(&self, workers: &[u32]) -> Vec<(u32, VecDeque<Action>)> {
+        let mut nodes = BTreeSet::new();
+        let mut probes = Vec::new();
+        for worker in workers.iter().filter(|_| self.options.thorough) {
+            let node = self.options.node_of(*worker);
+            if nodes.insert(node) {
+                let actions = rules(self.options.workload).probes(self.options, &self.history, node);
+                probes.extend((!actions.is_empty()).then(|| (*worker, actions.into())));
+            }
+        }
+        probes
+    }
+
+    /// Lets each worker do its probes in order. A worker stops at its first timeout.
+    fn probe(&mut self, mut probes: Vec<(u32, VecDeque<Action>)>) {
+        self.phase = Phase::FinalReads;
+        while !probes.is_empty() && !self.interrupted {
+            let first = self.history.len();
+            for (worker, actions) in &mut probes {
+                if let Some(action) = actions.pop_front() {
+                    self.invoke(*worker, action, true);
+                }
+            }
+            self.drain();
+            let round = &self.history[first..];
+            let timed_out =
+                |worker| round.iter().any(|op| op.worker == worker && op.answer == Answer::Missing);
+            probes.retain(|(worker, actions)| !actions.is_empty() && !timed_out(*worker));
+        }
+    }
+
     fn final_reads(&mut self, workers: &[u32]) {
         if self.interrupted {
             return;
@@ -286,6 +323,7 @@ impl<'a> Runner<'a> {
             interrupted: self.interrupted,
             assumes_models: false,
             lacks_times: false,
+            known_options: None,
         }
     }
 

@@ -40,6 +40,7 @@ impl Rules for Echo {
             json!({ "error-count": errors.len(), "errors": errors.iter().take(32).collect::<Vec<_>>() });
         Finding {
             maelstrom: Validity::of(errors.is_empty()),
+            wrong_reply: history.iter().position(|op| error(op).is_some()),
             kinds: if errors.is_empty() { vec![] } else { vec!["wrong echo"] },
             ..Finding::new("workload", validity, details, sentence)
         }

@@ -4,6 +4,7 @@
 //! its polls would return nothing. Clients crash after a number of operations, not after a time, so that short runs have
 //! crashes too.
 
+mod commits;
 mod offsets;
 
 use std::collections::BTreeMap;
@@ -14,12 +15,13 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{LogRequest, Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of, with_last_reads, with_other_type};
+use super::{Generator, LastRead, Rules, element_of, probe_keys, with_last_reads, with_other_type};
 use crate::check::{Finding, Lives, ReadCheck, Validity};
-use crate::history::{Action, Operation, Outcome};
+use crate::history::{Action, Operation, Options, Outcome};
 use crate::maps::{SlabMap, inserted};
 use crate::sort;
 use crate::words::counted;
+pub(super) use commits::{COMMITS_KEPT, COMMITS_SHARED};
 use offsets::{Numbers, Offset, name};
 
 /// One operation in this many assigns other logs to a client, and one is done by a new client after a crash.
@@ -121,11 +123,23 @@ impl Rules for Kafka {
         } else {
             Validity::of(!report.findings.iter().any(|found| is_wrong(found.anomaly)))
         };
-        Finding { maelstrom, blamed, kinds, ..Finding::new("workload", validity, details, sentence) }
+        let polls = found.first().into_iter().flat_map(|found| &found.operations);
+        let wrong_reply = polls
+            .copied()
+            .filter(|index| matches!(history[*index].action, Action::Poll | Action::PollAll(_)))
+            .max();
+        Finding {
+            maelstrom,
+            blamed,
+            wrong_reply,
+            kinds,
+            ..Finding::new("workload", validity, details, sentence)
+        }
     }
 
-    /// Checks that nodes invent no committed offsets, because new clients would skip messages.
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    /// Checks that nodes invent no committed offsets, because new clients would skip messages, and that they
+    /// lose none.
+    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let mut invented: SlabMap<usize, String> = SlabMap::new();
         let (report, numbers) = check(history);
         for found in report.findings.iter().filter(|found| found.anomaly == Anomaly::UncommittedOffset) {
@@ -137,7 +151,15 @@ impl Rules for Kafka {
                 check.note(index, invented.remove(&index));
             }
         }
-        vec![check]
+        [check].into_iter().chain(commits::check(lives, history)).collect()
+    }
+
+    /// Lists the committed offsets of a sample of the logs. Clients soon move on to other logs, so the load itself
+    /// rarely asks for an offset that had time to spread.
+    fn probes(&self, options: &Options, history: &[Operation], _: u16) -> Vec<Action> {
+        let keys = probe_keys(commits::by_log(history).keys().copied().collect());
+        let chunks = keys.chunks(usize::try_from(options.key_count).unwrap_or(usize::MAX));
+        chunks.map(|keys| Action::Assign { keys: keys.to_vec(), crashed: false }).collect()
     }
 
     fn final_read(&self, history: &[Operation]) -> Action {
@@ -238,7 +260,7 @@ impl Consumer {
 
 /// True if a client could poll all logs at the end.
 fn was_read(history: &[Operation]) -> bool {
-    let finals = history.iter().filter(|op| op.is_final);
+    let finals = history.iter().filter(|op| op.is_final && !matches!(op.action, Action::Assign { .. }));
     let last: SlabMap<u32, &Operation> = finals.map(|op| (op.worker, op)).collect();
     last.values().any(|op| op.is_ok())
 }

@@ -7,8 +7,12 @@ use quipu_node::{ErrorKind, KvRequest, Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, with_other_type};
-use crate::check::{Finding, Lives, Proof, Validity};
+use crate::check::{Finding, Lives, Proof, ReadCheck, Validity};
 use crate::history::{Action, Answer, Operation, Outcome};
+use crate::maps::SlabMap;
+
+/// The name of the check that a compare-and-swap is refused only if the value differs.
+pub(super) const CAS_REFUSALS: &str = "cas-refusals";
 
 /// Each key gets this many operations, one key after the other. So clients always compete for the same register, and an
 /// operation without an answer leaves only its own key in doubt.
@@ -85,6 +89,27 @@ impl Rules for LinKv {
         Finding { blamed, proofs, kinds, ..Finding::new("workload", validity, details, sentence) }
     }
 
+    /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker ignores
+    /// failed operations, so it accepts a node that refuses at random.
+    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+        let mut by_key: SlabMap<u64, Vec<Judged<Access>>> = SlabMap::new();
+        for access in history.iter().filter_map(access).filter(|it| it.completion != Completion::Failed) {
+            by_key.entry(access.action.key).or_default().push(access);
+        }
+        let mut check = ReadCheck::new(CAS_REFUSALS);
+        for (index, op) in
+            history.iter().enumerate().filter(|(_, op)| [MISMATCH, ABSENT].contains(&op.answer))
+        {
+            let Action::SwapKey { key, from, .. } = op.action else { continue };
+            let held = by_key.get(&key).and_then(|accesses| value_throughout(op, accesses));
+            let text = || {
+                format!("n{} refused `{}`, although the value was {from} all the time", op.node, op.action)
+            };
+            check.note(index, (held.map(i128::from) == Some(from.into())).then(text));
+        }
+        vec![check]
+    }
+
     fn has_final_reads(&self) -> bool {
         false
     }
@@ -100,6 +125,28 @@ impl Rules for LinKv {
     fn is_harmless(&self, action: &Action) -> bool {
         matches!(action, Action::ReadKey(_))
     }
+}
+
+/// The value that a register certainly had during the whole of `op`, given the `accesses` to it that did not fail.
+///
+/// The latest operation that ended before `op` proves a value. It stays if no write of another value can have taken
+/// effect between that operation and the end of `op`.
+fn value_throughout(op: &Operation, accesses: &[Judged<Access>]) -> Option<i64> {
+    let value_after = |access: &Judged<Access>| match access.action.action {
+        register::Action::Read(value) => value,
+        register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => Some(value),
+    };
+    let ended_before =
+        |access: &Judged<Access>, at| matches!(access.completion, Completion::Ok(end) if end < at);
+    let proof = accesses.iter().rfind(|access| ended_before(access, op.invoked.as_nanos()))?;
+    let value = value_after(proof)?;
+    let may_change = |access: &Judged<Access>| {
+        !matches!(access.action.action, register::Action::Read(_))
+            && value_after(access) != Some(value)
+            && access.invoked <= op.completed.as_nanos()
+            && !ended_before(access, proof.invoked)
+    };
+    (!accesses.iter().any(may_change)).then_some(value)
 }
 
 /// The value that a read returned.
@@ -145,6 +192,7 @@ fn access(op: &Operation) -> Option<Judged<Access>> {
 }
 
 const ABSENT: Answer = Answer::Refusal(ErrorKind::KeyDoesNotExist);
+const MISMATCH: Answer = Answer::Refusal(ErrorKind::PreconditionFailed);
 const NULL: Outcome = Outcome::Ok(Reply::Kv(quipu_node::Answer::Value(Value::Null)));
 
 fn proof(found: &Violation) -> Proof {

@@ -3,7 +3,8 @@
 //! Imports: `history`, `check`.
 //!
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
-//! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history.
+//! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and
+//! `goals.rs` the goals of the challenges.
 
 mod bounded_counter;
 mod broadcast;
@@ -12,6 +13,7 @@ mod counter;
 mod counters;
 mod echo;
 mod generator;
+mod goals;
 mod kafka;
 mod last_read;
 mod lin_kv;
@@ -34,10 +36,12 @@ use quipu_node::MicroKind;
 
 pub use counters::Counted;
 pub(crate) use generator::{Generator, element_of, other_type, with_other_type};
+pub use goals::check_goals;
 pub(crate) use kafka::{COMMITTED_OFFSETS, Consumer};
 pub(crate) use last_read::{LastRead, with_last_reads};
 pub(crate) use lock::RELEASED;
 pub(crate) use rules::Rules;
+use rules::probe_keys;
 pub use verdict::{check, same_kind};
 
 use crate::history::Workload;

@@ -39,6 +39,11 @@ pub(crate) trait Rules {
         true
     }
 
+    /// The operations with which a thorough run examines a node after the quiet time, before any other final reads.
+    fn probes(&self, _options: &Options, _history: &[Operation], _node: u16) -> Vec<Action> {
+        Vec::new()
+    }
+
     /// The final read, after this history.
     fn final_read(&self, _history: &[Operation]) -> Action {
         Action::Read
@@ -98,4 +103,13 @@ pub(crate) trait Rules {
         let failed = self.trusts_errors() && (definite || self.is_harmless(action));
         if failed { Outcome::Fail(text) } else { Outcome::Info(text) }
     }
+}
+
+/// The maximum number of keys that the probes of a node read.
+const PROBED_KEYS_MAX: usize = 200;
+
+/// Selects the keys to probe, at even distances. Keys are numbered in order of use, so the sample covers the whole load.
+pub(super) fn probe_keys(keys: Vec<u64>) -> Vec<u64> {
+    let distance = keys.len().div_ceil(PROBED_KEYS_MAX).max(1);
+    keys.into_iter().step_by(distance).collect()
 }

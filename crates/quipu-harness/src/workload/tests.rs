@@ -296,10 +296,18 @@ fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
     let compared = |finals: [Operation; 2]| {
         let history = [vec![added.clone()], finals.into()].concat();
         let checked = check(&options(Workload::GSet, false), &history, &[]);
-        checked.reads.into_iter().find(|check| check.name == "final-reads-agree").unwrap().checked
+        checked.reads.into_iter().find(|check| check.name == "final-reads-agree").map(|check| check.checked)
     };
-    assert_eq!(compared(finals(&[1], &[1])), 1);
-    assert_eq!(compared(finals(&[1], &[])), 0);
+    assert_eq!(compared(finals(&[1], &[1])), Some(1));
+    assert_eq!(compared(finals(&[1], &[])), None);
+}
+
+#[test]
+fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
+    let read = |node, value| last(op(node, Action::Read, 8, 9, counter(value)));
+    let history = [op(0, Action::Add(4), 0, 1, done()), read(0, 4), read(1, 4), read(2, 0)];
+    let checked = check(&options(Workload::GCounter, false), &history, &[]);
+    assert!(checked.reads.iter().all(|check| check.name != "final-reads-agree"));
 }
 
 #[test]

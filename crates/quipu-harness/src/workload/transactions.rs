@@ -1,6 +1,7 @@
 //! `txn-list-append` and `txn-rw-register`: transactions over lists or registers, judged by consistency models.
 
 mod maelstrom;
+mod replication;
 
 use quipu_histories::transaction::{
     self, Anomaly, Cause, ConsistencyModel, Cycle, Order, RepeatedWrite, Report, Transaction, check_lists,
@@ -14,7 +15,11 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, with_other_type};
 use crate::check::reads::ANSWERS_MIN;
 use crate::check::{Finding, Link, Lives, Proof, ReadCheck, Validity};
-use crate::history::{Action, Operation, Outcome};
+use crate::history::{Action, Operation, Options, Outcome};
+pub(super) use replication::REPLICATION;
+
+/// The name of the check that an absent register reads as null.
+pub(super) const ABSENT_REGISTERS: &str = "absent-registers";
 
 pub(super) struct Transactions {
     /// The operation of transactions besides reads: appends to lists, or writes of registers.
@@ -60,7 +65,7 @@ impl Rules for Transactions {
             let kinds = vec!["a reply contains other operations than its transaction"];
             let details = json!({ "ops": [index] });
             let finding = Finding::new("workload", Validity::Invalid, details, Some(sentence));
-            return Finding { kinds, blamed: vec![index], ..finding };
+            return Finding { kinds, blamed: vec![index], wrong_reply: Some(index), ..finding };
         }
         let models = lives.options().consistency_models.list();
         let reports = if self.change == MicroKind::Append {
@@ -85,8 +90,8 @@ impl Rules for Transactions {
         }
     }
 
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut check = ReadCheck::new("absent-registers");
+    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+        let mut check = ReadCheck::new(ABSENT_REGISTERS);
         let is_absent = is_absent(history);
         for (index, op) in history.iter().enumerate() {
             for value in shown(op).filter(|value| is_absent(value)) {
@@ -94,7 +99,19 @@ impl Rules for Transactions {
                 check.note(index, (*value != Value::Null).then(text));
             }
         }
-        Some(check).filter(|check| check.violations > 0).into_iter().collect()
+        Some(check)
+            .filter(|check| check.violations > 0)
+            .into_iter()
+            .chain(replication::check(lives, history))
+            .collect()
+    }
+
+    fn probes(&self, options: &Options, history: &[Operation], node: u16) -> Vec<Action> {
+        if options.node_count == 1 {
+            return Vec::new();
+        }
+        let length_max = usize::try_from(options.max_txn_length).unwrap_or(usize::MAX);
+        replication::probes(history, self.change, length_max, node)
     }
 
     fn has_final_reads(&self) -> bool {

@@ -44,7 +44,9 @@ impl Rules for UniqueIds {
             "duplicated": twice.iter().take(48).map(|(id, count)| json!([shown(id), count])).collect::<Vec<_>>(),
             "range": [times.keys().next().copied().map(shown), times.keys().next_back().copied().map(shown)],
         });
+        let is_duplicate = |op: &Operation| matches!((&op.outcome, twice.first()), (Outcome::Ok(Reply::Id(id)), Some((duplicate, _))) if id == **duplicate);
         Finding {
+            wrong_reply: history.iter().rposition(is_duplicate),
             maelstrom: Validity::of(twice.is_empty()),
             kinds: if twice.is_empty() { vec![] } else { vec!["duplicate id"] },
             ..Finding::new("workload", validity, details, sentence)

@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use quipu_node::Time;
 use quipu_sim::Fault;
 
+use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
+use super::lin_kv::CAS_REFUSALS;
+use super::transactions::{ABSENT_REGISTERS, REPLICATION};
 use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
 use crate::check::{Checked, Finding, Lives, ReadCheck, Stats, Validity, reads, stats};
 use crate::history::{Operation, Options};
@@ -26,7 +29,7 @@ pub fn check(options: &Options, history: &[Operation], faults: &[(Time, Fault)])
     let strict = Validity::of(reads.iter().all(|check| check.violations == 0));
     let verdict = if options.strict { by_default.max(strict) } else { by_default };
     let kinds = kinds(options, &findings, &reads);
-    Checked { findings, reads, stats, maelstrom, verdict, kinds, causes: Vec::new() }
+    Checked { findings, reads, stats, maelstrom, verdict, kinds, causes: Vec::new(), goals: Vec::new() }
 }
 
 /// Names the failures, so that they can be counted by kind, and so that shrinking keeps the kind.
@@ -42,11 +45,15 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
             "own-changes" => "a read does not match its own node's acknowledged changes",
             "monotonic" => "a read shows an older state than an earlier read of the same node",
             COMMITTED_OFFSETS => "a committed offset was never committed",
+            COMMITS_KEPT => "a node forgets committed offsets",
+            COMMITS_SHARED => "committed offsets do not reach the other nodes",
+            REPLICATION => "writes do not reach the other nodes",
+            CAS_REFUSALS => "a compare-and-swap is refused although the value matched",
             RELEASED => "a released lock stays taken",
             "refusals" => "a read shows a refused change",
             "final-reads-agree" => "final reads differ",
             "every-node-answers" => "a node never answers",
-            "absent-registers" => "an absent register has a value",
+            ABSENT_REGISTERS => "an absent register has a value",
             "well-formed-replies" => "a reply has the wrong form",
             "requests-served" => "a node refuses nearly all requests",
             _ => "a final read is missing",

@@ -8,7 +8,7 @@ use quipu_harness::history::{MistakeKind, Options, Run};
 use quipu_harness::report::catalog::{self, Catalog};
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::store::RunFolder;
-use quipu_harness::report::{results, summary};
+use quipu_harness::report::{edn, results, summary};
 use quipu_harness::run::saved::{self, SavedRun};
 use serde_json::json;
 
@@ -101,8 +101,13 @@ impl Finished<'_> {
             }
             Style::Summary => self.print_summary(),
         }
+        Ok(self.exit_code())
+    }
+
+    /// The exit code of the verdict, of a crash, or of an interruption.
+    pub(crate) fn exit_code(&self) -> u8 {
         let code = if self.exited().is_empty() { self.checked.verdict.exit_code() } else { CRASH };
-        Ok(if self.run.interrupted { INTERRUPTED } else { code })
+        if self.run.interrupted { INTERRUPTED } else { code }
     }
 
     /// Writes the run's files.
@@ -113,6 +118,7 @@ impl Finished<'_> {
             // This run cannot be repeated exactly, so the results include the command that runs the test again.
             results["command"] = json!(labels.command);
         }
+        folder.write("results.edn", &edn::from_results(&results)).map_err(Exit::crash)?;
         let results = serde_json::to_string_pretty(&results).map_err(Exit::crash)? + "\n";
         let is_told = labels.is_virtual && !run.trace.is_empty();
         let told = if is_told { story::tell(run, checked) } else { Vec::new() };
@@ -163,6 +169,10 @@ impl Finished<'_> {
         say(format!("page         {path}/index.html"));
         say(format!("again        {}", labels.command));
         say("");
+        if !checked.goals.is_empty() {
+            summary::goals(checked).iter().for_each(say);
+            say("");
+        }
         match &self.exited()[..] {
             _ if run.interrupted => say(unfinished(checked.verdict)),
             [] => {
@@ -184,7 +194,11 @@ impl Finished<'_> {
     /// The files of the run besides its page. A run without a trace is one that was only judged again.
     fn files(&self) -> Vec<String> {
         let traced = if self.run.trace.is_empty() { &[][..] } else { &["messages.jsonl", "node-logs/"] };
-        ["results.json", "history.jsonl"].iter().chain(traced).map(|name| (*name).to_owned()).collect()
+        ["results.json", "results.edn", "history.jsonl"]
+            .iter()
+            .chain(traced)
+            .map(|name| (*name).to_owned())
+            .collect()
     }
 
     /// The nodes that exited by themselves. As in Maelstrom, the run then counts as a crash, but its files are written.

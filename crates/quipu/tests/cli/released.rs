@@ -38,7 +38,8 @@ fn saved_runs_are_judged_and_repeated_as_then() {
         for name in ["failed", "program"] {
             let folder = Folder::new();
             copy(&set.join(name), &folder.path("run"));
-            let then: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
+            let mut then: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
+            correct(&mut then);
             for command in ["analyze run --out again --json", "replay run --json"] {
                 let now = folder.quipu(command).json();
                 for part in ["valid?", "workload", "stats", "reads", "failure-kinds", "faults"] {
@@ -53,6 +54,15 @@ fn saved_runs_are_judged_and_repeated_as_then() {
         }
     }
     assert!(runs >= 2, "the sets are missing");
+}
+
+/// Removes a wrong result: releases reported that final reads agree even if a wrong one differed.
+fn correct(results: &mut Json) {
+    let finals = results["workload"]["final-reads"].as_array().unwrap();
+    if finals.iter().any(|read| *read != finals[0]) && results["reads"]["final-reads-agree"]["valid?"] == true
+    {
+        results["reads"].as_object_mut().unwrap().remove("final-reads-agree");
+    }
 }
 
 fn record() {

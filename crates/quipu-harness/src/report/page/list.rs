@@ -18,8 +18,8 @@ pub struct ListedRun {
     pub workload: String,
     /// The node or the program.
     pub node: String,
-    /// The seed.
-    pub seed: u64,
+    /// The seed, if it is known.
+    pub seed: Option<u64>,
     /// The verdict.
     pub verdict: Verdict,
     /// The kinds of failure, or another remark; may be empty.
@@ -66,7 +66,7 @@ fn row(run: &ListedRun) -> String {
         escape(&shorten(&run.node, 80)),
         chip(run.verdict, run.verdict.word()),
         escape(&shorten(&run.remark, 160)),
-        run.seed,
+        run.seed.map(|seed| seed.to_string()).unwrap_or_default(),
         count(run.operations),
         utc(run.ended, 'T') + "Z",
         utc(run.ended, ' ') + " UTC",
@@ -123,7 +123,7 @@ mod tests {
             place: "echo/a b'\">%".into(),
             workload: "<b>".into(),
             node: "<script>".into(),
-            seed: 1,
+            seed: Some(1),
             verdict: Verdict::Invalid,
             remark: "&".into(),
             operations: 1234,

@@ -156,7 +156,7 @@ pub(super) fn checks(data: &PageData) -> String {
         row(
             &mut rows,
             &finding.name,
-            "Maelstrom",
+            if ["challenge", "node-availability"].contains(&&*finding.name) { "Quipu" } else { "Maelstrom" },
             &chip(finding.verdict, finding.verdict.word()),
             &escape(&found),
         );
@@ -164,6 +164,7 @@ pub(super) fn checks(data: &PageData) -> String {
     for check in &data.reads {
         let (verdict, word) = match check.violations {
             _ if !check.is_recorded => (Verdict::Unknown, "Not recorded"),
+            _ if check.checked == 0 => (Verdict::Unknown, "Nothing to check"),
             0 => (Verdict::Valid, "Holds"),
             _ => (Verdict::Invalid, "Violated"),
         };
@@ -176,6 +177,8 @@ pub(super) fn checks(data: &PageData) -> String {
     }
     let counts = if data.strict {
         "affect the verdict too (<code>--strict</code>)"
+    } else if data.findings.iter().any(|finding| finding.name == "challenge") {
+        "affect the verdict if they are goals of the challenge"
     } else {
         "are reported, but do not affect the verdict"
     };

@@ -82,19 +82,21 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
 }
 
 /// Checks that no acceptable final read counts a refused add, and that all acceptable final reads agree.
-fn finals(history: &[Operation]) -> [ReadCheck; 2] {
+fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
     let mut refusals = ReadCheck::new(REFUSALS);
     let adds = Adds::of(history);
     let (acceptable, without_refused) = (adds.acceptable(), adds.acceptable_at_their_word());
-    let finals =
-        || counter_reads(history).filter(|(_, op, value)| op.is_final && acceptable.contains(*value));
+    let all_finals = || counter_reads(history).filter(|(_, op, _)| op.is_final);
+    let finals = || all_finals().filter(|(_, _, value)| acceptable.contains(*value));
     for (index, read, value) in finals() {
         let text = || {
             format!("n{} read {value}, which counts refused adds; without them: {without_refused}", read.node)
         };
         refusals.note(index, (!without_refused.contains(value)).then(text));
     }
-    [refusals, agreement(finals().map(|(index, op, value)| (index, op.node, value)))]
+    let all_values: Vec<_> = all_finals().map(|(_, _, value)| value).collect();
+    let agreement = agreement(finals().map(|(index, op, value)| (index, op.node, value)), &all_values);
+    [refusals].into_iter().chain(agreement)
 }
 
 fn counter_reads(history: &[Operation]) -> impl Iterator<Item = (usize, &Operation, i128)> {

@@ -66,7 +66,8 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             finals.push((index, op.node, in_doubt.collect::<Vec<_>>()));
         }
     }
-    vec![bounds, own_writes, refusals, monotonic, agreement(finals)]
+    let all_finals: Vec<_> = reads.iter().filter(|read| read.op.is_final).map(|read| &read.ids).collect();
+    [bounds, own_writes, refusals, monotonic].into_iter().chain(agreement(finals, &all_finals)).collect()
 }
 
 /// A successful read.

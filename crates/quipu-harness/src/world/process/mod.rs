@@ -7,6 +7,7 @@
 //! Each node runs in its own folder, which serves as its disk: it is kept when the node is killed and restarted. Disk
 //! failures are not simulated: everything that a process wrote to a file is there after a crash.
 
+mod budget;
 pub(crate) mod children;
 mod clients;
 pub(crate) mod clock;

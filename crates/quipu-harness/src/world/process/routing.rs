@@ -64,7 +64,13 @@ impl ProcessWorld {
                     let problem = format!("its `src` is {src} instead of {me}{swapped}");
                     self.mistakes.note(node, MistakeKind::WrongSource, || example(&problem));
                 }
-                self.post(self.now(), me, to, letter);
+                let now = self.now();
+                if to.is_client() || self.budget.spend(node, letter.body.len(), now.since(Time::ZERO)) {
+                    self.post(now, me, to, letter);
+                } else {
+                    let problem = || format!("the limit was reached after {:.1} s", now.as_secs_f64());
+                    self.mistakes.note(node, MistakeKind::Flood, || example(&problem()));
+                }
             }
             Err(Refusal::Mistake(kind, problem)) => self.refuse(node, life, kind, || example(&problem)),
             Err(Refusal::Excused) => {}

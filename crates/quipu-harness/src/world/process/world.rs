@@ -10,6 +10,7 @@ use quipu_maelstrom::{Init, ReplyShape, encode_init, encode_request};
 use quipu_node::{NodeId, Request, Rng, Time};
 use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Services, TraceEvent, TraceKind};
 
+use super::budget::Budget;
 use super::children::{ChildEvent, ChildEventKind};
 use super::clients::{Clients, Open};
 use super::folders;
@@ -40,6 +41,7 @@ pub struct ProcessWorld {
     pub(super) init_failed: bool,
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) mistakes: MistakeBook,
+    pub(super) budget: Budget,
     exits: Vec<Exit>,
     last_words: Vec<LastWords>,
     pub(super) trace: Vec<TraceEvent>,
@@ -67,6 +69,7 @@ impl ProcessWorld {
         services.set_observing(config.trace);
         let mut world = Self {
             nodes: (0..config.node_count).map(|_| Place::default()).collect(),
+            budget: Budget::new(config.node_count),
             config,
             scheduler,
             network,
@@ -304,6 +307,7 @@ impl World for ProcessWorld {
         let now = self.scheduler.now();
         let open = Open { node, msg_id, shape, request: Some(request.clone()), asked: now, instead: None };
         self.note_vain_wait(client);
+        self.budget.add_request();
         self.clients.ask(client, open);
         let body = encode_request(&self.config.names.translated(request), msg_id);
         self.send(now, Endpoint::Client(client), Endpoint::Node(node), body);

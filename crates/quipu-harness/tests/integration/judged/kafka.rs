@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_harness::world::MakeNode;
+use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
 use quipu_node::{Cx, ErrorKind, Event, LogOffsets, LogReply, LogRequest, Reply, Request, Value};
 
 use crate::judged::case::{Case, judge};
@@ -14,7 +15,10 @@ use crate::judged::node::{altered, answering, asked, node};
 fn nodes_get_their_verdicts() {
     judge(
         Workload::Kafka,
-        &[wrong(), wrong_polls(), right(), right_commits()].into_iter().flatten().collect::<Vec<_>>(),
+        &[wrong(), wrong_polls(), wrong_commits(), right(), right_commits()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
     );
 }
 
@@ -94,6 +98,10 @@ fn from(request: Request, change: fn(&mut u64)) -> Request {
 
 fn alone(options: &mut Options) {
     (options.node_count, options.concurrency) = (1, 4);
+}
+
+fn thorough(options: &mut Options) {
+    options.thorough = true;
 }
 
 /// Partitions, kills and lost messages.
@@ -223,14 +231,10 @@ fn right() -> Vec<Case> {
     ]
 }
 
-/// Nodes that treat committed offsets in unusual ways.
-fn right_commits() -> Vec<Case> {
+fn wrong_commits() -> Vec<Case> {
     vec![
-        Case::right(
-            "commits the next offset instead of the last one",
-            answering(NodeKind::Kafka, |(), _, reply| Some(committed(reply, |offset| *offset += 1))),
-        ),
-        Case::right(
+        Case::wrong_if_strict(
+            "forgets committed offsets",
             "forgets committed offsets",
             answering(NodeKind::Kafka, |(), _, reply| match reply {
                 Reply::Log(LogReply::CommittedOffsets(_)) => {
@@ -239,6 +243,57 @@ fn right_commits() -> Vec<Case> {
                 other => Some(other),
             }),
         ),
+        Case::wrong_if_strict(
+            "keeps only the first commit of each log",
+            "forgets committed offsets",
+            node(|logs: &mut Logs, cx, event| {
+                let before = logs.1.clone();
+                by_itself(logs, cx, event);
+                logs.1.extend(before);
+            }),
+        )
+        .with(|options| {
+            alone(options);
+            thorough(options);
+        }),
+        Case::wrong_if_strict(
+            "keeps committed offsets to itself",
+            "do not reach the other nodes",
+            answering(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+        )
+        .with(thorough),
+    ]
+}
+
+fn gossiping_commits() -> MakeNode {
+    Arc::new(|| BuiltIn::ReplicatedKafka.build(&Settings::default()))
+}
+
+/// Nodes that treat committed offsets in unusual ways.
+fn right_commits() -> Vec<Case> {
+    vec![
+        Case::right(
+            "commits the next offset instead of the last one",
+            answering(NodeKind::Kafka, |(), _, reply| Some(committed(reply, |offset| *offset += 1))),
+        ),
+        Case::right("keeps the latest commit instead of the highest", node(by_itself)).with(|options| {
+            alone(options);
+            thorough(options);
+        }),
+        Case::right(
+            "leaves out committed offsets of 0",
+            answering(NodeKind::Kafka, |(), _, mut reply| {
+                if let Reply::Log(LogReply::CommittedOffsets(offsets)) = &mut reply {
+                    offsets.retain(|_, offset| *offset > 0);
+                }
+                Some(reply)
+            }),
+        )
+        .with(thorough),
+        Case::right("gossips committed offsets", gossiping_commits()).with(|options| {
+            hard(options);
+            thorough(options);
+        }),
         Case::right(
             "does not always know whether it has committed offsets",
             answering(NodeKind::Kafka, |count: &mut u32, _, reply| {

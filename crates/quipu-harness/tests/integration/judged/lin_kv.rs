@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_harness::history::{NemesisKind, Workload};
+use quipu_harness::history::{LatencyDistribution, NemesisKind, Workload};
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Answer, Cx, ErrorKind, Event, KvRequest, Reply, Request, Value};
 
@@ -37,6 +37,17 @@ fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
         KvRequest::Timestamp => None,
     };
     cx.reply(from, reply.unwrap_or_else(|| Reply::error(ErrorKind::KeyDoesNotExist, "absent")));
+}
+
+/// Refuses every third compare-and-swap with `error`, and does not execute it.
+fn refusing((registers, swaps): &mut (Registers, u32), cx: &mut Cx<'_>, event: Event, error: ErrorKind) {
+    if let Event::Request { from, request: Request::Kv(KvRequest::CompareAndSwap { .. }) } = &event {
+        *swaps += 1;
+        if swaps.is_multiple_of(3) {
+            return cx.reply(from.clone(), Reply::error(error, "refused"));
+        }
+    }
+    by_itself(registers, cx, event);
 }
 
 /// Changes a request to a register.
@@ -108,6 +119,12 @@ fn wrong() -> Vec<Case> {
                 Some(if is_zero { Reply::error(ErrorKind::KeyDoesNotExist, "absent") } else { reply })
             }),
         ),
+        Case::wrong_if_strict(
+            "refuses every third swap without comparing",
+            "although the value matched",
+            node(|state, cx, event| refusing(state, cx, event, ErrorKind::PreconditionFailed)),
+        )
+        .with(|options| options.node_count = 1),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
     ]
 }
@@ -116,6 +133,19 @@ fn right() -> Vec<Case> {
     vec![
         Case::right("keeps its registers to itself, but is alone", node(by_itself))
             .with(|options| options.node_count = 1),
+        Case::right(
+            "is too busy for every third swap, and says so",
+            node(|state, cx, event| refusing(state, cx, event, ErrorKind::Abort)),
+        )
+        .with(|options| options.node_count = 1),
+        Case::right(
+            "serves many clients that compete",
+            answering(NodeKind::LinKv, |(), _, reply| Some(reply)),
+        )
+        .with(|options| {
+            (options.concurrency, options.rate, options.time_limit) = (12, 500.0, 2);
+            options.latency_dist = LatencyDistribution::Exponential;
+        }),
         Case::right(
             "stores its registers under other names",
             asked(NodeKind::LinKv, |(), _, request| {

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
-use quipu_node::{Cx, ErrorKind, Event, MicroKind, MicroOperation, Reply, Request, Value};
+use quipu_node::{Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value};
 
 use crate::judged::case::{Case, judge};
+use crate::judged::log::every_peer;
 use crate::judged::node::{answering, asked, node};
 
 const ABORTED: &str = "(G1a)";
+const UNREPLICATED: &str = "do not reach the other nodes";
 const OUTDATED: &str = "the order of time";
 
 type Database = BTreeMap<Value, Value>;
@@ -22,7 +24,7 @@ fn nodes_with_lists_get_their_verdicts() {
 
 #[test]
 fn nodes_with_registers_get_their_verdicts() {
-    judge(Workload::TxnRwRegister, &registers());
+    judge(Workload::TxnRwRegister, &registers().into_iter().chain(replication()).collect::<Vec<_>>());
 }
 
 /// Executes one operation on the node's own data.
@@ -48,6 +50,24 @@ fn answer(cx: &mut Cx<'_>, event: Event, execute_all: impl FnOnce(&[MicroOperati
 
 fn by_itself(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
     answer(cx, event, |operations| operations.iter().map(|operation| execute(database, operation)).collect());
+}
+
+/// Sends each transaction once to every peer, which applies it on arrival. Replicas may end with different values.
+fn sending_once(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
+    match &event {
+        Event::Request { request: Request::Transact(operations), .. } => {
+            for peer in every_peer(cx) {
+                cx.send(&peer, PeerMessage::Custom { content: MicroOperation::to_value(operations) });
+            }
+        }
+        Event::Peer { message: PeerMessage::Custom { content }, .. } => {
+            for operation in MicroOperation::from_value(content).iter().flat_map(|operations| &**operations) {
+                execute(database, operation);
+            }
+        }
+        _ => {}
+    }
+    by_itself(database, cx, event);
 }
 
 /// Acknowledges transactions without executing them.
@@ -120,6 +140,17 @@ fn read_committed(options: &mut Options) {
     options.consistency_models = "read-committed".parse().expect("a known model");
 }
 
+/// The weakest model, and final reads that examine replication.
+fn probed(options: &mut Options) {
+    options.consistency_models = "read-uncommitted".parse().expect("a known model");
+    (options.thorough, options.rate, options.time_limit) = (true, 200.0, 3);
+}
+
+fn probed_with_partitions(options: &mut Options) {
+    probed(options);
+    options.nemesis = vec![NemesisKind::Partition];
+}
+
 fn without_lost_updates(options: &mut Options) {
     options.consistency_models = "snapshot-isolation".parse().expect("a known model");
     options.rate = 200.0;
@@ -170,6 +201,12 @@ fn lists() -> Vec<Case> {
             }),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
+        Case::wrong_if_strict("loses appends in a partition", UNREPLICATED, node(sending_once)).with(
+            |options| {
+                probed_with_partitions(options);
+                options.consistency_models = "linearizable".parse().expect("a model that forbids no anomaly");
+            },
+        ),
         Case::unknown("ignores all appends", "no read returned anything", node(blind)).with(read_committed),
         Case::right("keeps its lists to itself, but is alone", node(by_itself)).with(alone),
         Case::right("keeps all lists in one value of a linearizable store", built_in(NodeKind::LinTxn))
@@ -211,5 +248,29 @@ fn registers() -> Vec<Case> {
         }),
         Case::right("keeps all registers in one value of a linearizable store", built_in(NodeKind::LinTxn))
             .with(with_faults),
+    ]
+}
+
+/// Nodes with registers that satisfy a weak model, and replicate or do not.
+fn replication() -> Vec<Case> {
+    vec![
+        Case::wrong_if_strict("never replicates", UNREPLICATED, node(by_itself)).with(probed),
+        Case::wrong_if_strict("never replicates, without final reads", UNREPLICATED, node(by_itself))
+            .with(read_committed),
+        Case::wrong_if_strict("loses writes in a partition", UNREPLICATED, node(sending_once))
+            .with(probed_with_partitions),
+        Case::right("applies writes in order of arrival", node(sending_once)).with(|options| {
+            probed(options);
+            options.latency = 100;
+        }),
+        Case::right(
+            "replicates only after a partition that lasts for the whole load",
+            built_in(NodeKind::Txn),
+        )
+        .with(|options| {
+            probed_with_partitions(options);
+            (options.node_count, options.nemesis_interval) = (2, 1000.0);
+        }),
+        Case::right("reads old states of a store until it writes", built_in(NodeKind::StaleTxn)).with(probed),
     ]
 }

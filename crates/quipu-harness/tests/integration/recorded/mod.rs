@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::Workload;
 use quipu_harness::recorded::{Given, Recorded};
+use quipu_harness::report::results;
 use quipu_harness::report::summary::lines;
 use quipu_harness::text_file::FileError;
 
@@ -56,6 +57,23 @@ fn the_folder_and_its_log_tell_the_options() {
     let models = Some("strict-serializable".parse().unwrap());
     let (_, checked) = judged(run, &Given { consistency_models: models, ..Given::default() });
     assert_eq!(checked.verdict, Validity::Invalid);
+}
+
+#[test]
+fn results_leave_out_what_the_files_do_not_tell() {
+    let results = |name: &str| {
+        let (recorded, checked) = judged(name, &Given::default());
+        results::to_json(&recorded.options, "", &recorded.run, &checked)
+    };
+    let bare = results("samples/broadcast-valid.edn");
+    let known: Vec<_> = bare["options"].as_object().unwrap().keys().collect();
+    assert_eq!(known, ["concurrency", "strict", "workload"]);
+    assert_eq!((bare.get("net"), bare.get("seed")), (None, None));
+
+    let logged = &results("store/txn-rw-register/20260102T030405.000Z")["options"];
+    assert_eq!((&logged["time_limit"], &logged["latency"]), (&10.into(), &100.into()));
+    assert_eq!((&logged["rate"], &logged["latency_dist"]), (&1000.0.into(), &"uniform".into()));
+    assert_eq!((logged.get("topology"), logged.get("loss")), (None, None));
 }
 
 #[test]

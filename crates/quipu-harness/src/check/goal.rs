@@ -1,0 +1,94 @@
+//! The goals of a challenge, and their effect on the verdict.
+
+use serde_json::{Value as Json, json};
+
+use super::{Checked, Finding, Validity};
+
+/// One demand of a challenge, with the value that a run achieved.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Goal {
+    /// Its name in the results. A goal that adopts an additional check has the name of that check.
+    pub name: &'static str,
+    /// The demand, for people: `median latency below 400 ms`.
+    pub demand: String,
+    /// The measurement, for people: `172 ms`.
+    pub measured: String,
+    /// The measurement, if it is a single number.
+    pub value: Option<f64>,
+    /// Valid if the goal is met. `None` if the challenge sets no limit, so that the value is only reported.
+    pub validity: Option<Validity>,
+    /// True if Maelstrom does not check it.
+    pub is_beyond_maelstrom: bool,
+}
+
+impl Goal {
+    /// A goal that Maelstrom does not check.
+    pub(crate) fn new(
+        name: &'static str,
+        demand: &str,
+        measured: String,
+        validity: Option<Validity>,
+    ) -> Self {
+        Self { name, demand: demand.into(), measured, value: None, validity, is_beyond_maelstrom: true }
+    }
+
+    /// A goal about which the run gives no evidence.
+    pub(crate) fn unmeasured(name: &'static str, demand: &str) -> Self {
+        Self::new(name, demand, "nothing to measure".into(), Some(Validity::Unknown))
+    }
+
+    /// The result in a word or two.
+    pub const fn status(&self) -> &'static str {
+        match self.validity {
+            Some(Validity::Valid) => "met",
+            Some(Validity::Invalid) => "missed",
+            Some(Validity::Unknown) => "unknown",
+            None => "no limit",
+        }
+    }
+
+    /// The goal in the form used in the results.
+    pub fn to_json(&self) -> Json {
+        json!({
+            "name": self.name,
+            "goal": self.demand,
+            "measured": self.measured,
+            "value": self.value,
+            "status": self.status(),
+            "beyond-maelstrom?": self.is_beyond_maelstrom,
+        })
+    }
+}
+
+impl Checked {
+    /// The name of the finding about the goals of a challenge.
+    pub(crate) const CHALLENGE: &str = "challenge";
+
+    /// Includes the goals of a challenge in the verdict. Maelstrom's verdict stays as it is.
+    pub(crate) fn require(&mut self, goals: Vec<Goal>) {
+        let validity = goals.iter().filter_map(|goal| goal.validity).max().unwrap_or(Validity::Valid);
+        let worst = goals.iter().filter(|goal| goal.validity == Some(validity));
+        let worst: Vec<_> = worst.map(|goal| format!("{} ({})", goal.demand, goal.measured)).collect();
+        let sentence = match validity {
+            Validity::Valid => None,
+            Validity::Unknown => Some(format!("Goals that could not be checked: {}", worst.join("; "))),
+            Validity::Invalid => Some(format!("Missed goals: {}", worst.join("; "))),
+        };
+        let met = goals.iter().filter(|goal| goal.validity == Some(Validity::Valid)).count();
+        let details = json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });
+        let finding = Finding::new(Self::CHALLENGE, validity, details, sentence);
+        // The workload's finding stays the last one.
+        let place = self.findings.len() - 1;
+        self.findings.insert(place, Finding { maelstrom: Validity::Valid, ..finding });
+        if validity == Validity::Invalid && self.kinds.is_empty() {
+            self.kinds.push("a goal of the challenge is missed");
+        }
+        self.verdict = self.verdict.max(validity);
+        self.goals = goals;
+    }
+
+    /// True if the additional check with this name is a goal, so that it counts without `--strict`.
+    pub(crate) fn requires(&self, check: &str) -> bool {
+        self.goals.iter().any(|goal| goal.name == check)
+    }
+}

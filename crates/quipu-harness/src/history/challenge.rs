@@ -1,0 +1,130 @@
+//! The challenges of Fly.io's Gossip Glomers, and their official options.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Named, NemesisKind, Options, Workload, named};
+
+/// A challenge of Gossip Glomers. It is stored under its number, such as `3d`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+#[expect(missing_docs, reason = "`Challenge::title` describes each variant")]
+pub enum Challenge {
+    Echo,
+    UniqueIds,
+    SingleNodeBroadcast,
+    MultiNodeBroadcast,
+    FaultTolerantBroadcast,
+    LowLatencyBroadcast,
+    LowTrafficBroadcast,
+    Counter,
+    SingleNodeLog,
+    MultiNodeLog,
+    EfficientLog,
+    SingleNodeTransactions,
+    ReadUncommitted,
+    ReadCommitted,
+}
+
+named!(Challenge {
+    "1" => Self::Echo,
+    "2" => Self::UniqueIds,
+    "3a" => Self::SingleNodeBroadcast,
+    "3b" => Self::MultiNodeBroadcast,
+    "3c" => Self::FaultTolerantBroadcast,
+    "3d" => Self::LowLatencyBroadcast,
+    "3e" => Self::LowTrafficBroadcast,
+    "4" => Self::Counter,
+    "5a" => Self::SingleNodeLog,
+    "5b" => Self::MultiNodeLog,
+    "5c" => Self::EfficientLog,
+    "6a" => Self::SingleNodeTransactions,
+    "6b" => Self::ReadUncommitted,
+    "6c" => Self::ReadCommitted,
+});
+
+impl Challenge {
+    /// All challenges, in order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::NAMES.iter().map(|(_, challenge)| *challenge)
+    }
+
+    /// The subject, in a few words.
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Echo => "Echo",
+            Self::UniqueIds => "Unique ID generation",
+            Self::SingleNodeBroadcast => "Single-node broadcast",
+            Self::MultiNodeBroadcast => "Multi-node broadcast",
+            Self::FaultTolerantBroadcast => "Fault-tolerant broadcast",
+            Self::LowLatencyBroadcast => "Efficient broadcast, part I",
+            Self::LowTrafficBroadcast => "Efficient broadcast, part II",
+            Self::Counter => "Grow-only counter",
+            Self::SingleNodeLog => "Single-node Kafka-style log",
+            Self::MultiNodeLog => "Multi-node Kafka-style log",
+            Self::EfficientLog => "Efficient Kafka-style log",
+            Self::SingleNodeTransactions => "Single-node transactions",
+            Self::ReadUncommitted => "Read-uncommitted transactions",
+            Self::ReadCommitted => "Read-committed transactions",
+        }
+    }
+
+    /// The options of the challenge's runs. Challenges 3d, 3e and 6b have two: without partitions, and with them.
+    pub fn runs(self, seed: u64) -> Vec<Options> {
+        let load = |workload, node_count: u16, clients_per_node: u32, rate| Options {
+            workload,
+            node_count,
+            concurrency: clients_per_node * u32::from(node_count),
+            rate,
+            time_limit: 20,
+            seed,
+            thorough: true,
+            challenge: Some(self),
+            ..Options::default()
+        };
+        let transactions = |node_count, model: &str| Options {
+            consistency_models: model.parse().expect("the challenges name known models"),
+            ..load(Workload::TxnRwRegister, node_count, 2, 1000.0)
+        };
+        let partitioned = |options| Options { nemesis: vec![NemesisKind::Partition], ..options };
+        let available = |options| Options { availability: Some(1.0), ..options };
+        match self {
+            Self::Echo => vec![Options { time_limit: 10, ..load(Workload::Echo, 1, 1, 5.0) }],
+            Self::UniqueIds => {
+                vec![available(partitioned(Options {
+                    time_limit: 30,
+                    ..load(Workload::UniqueIds, 3, 1, 1000.0)
+                }))]
+            }
+            Self::SingleNodeBroadcast => vec![load(Workload::Broadcast, 1, 1, 10.0)],
+            Self::MultiNodeBroadcast => vec![load(Workload::Broadcast, 5, 1, 10.0)],
+            Self::FaultTolerantBroadcast => vec![partitioned(load(Workload::Broadcast, 5, 1, 10.0))],
+            Self::LowLatencyBroadcast | Self::LowTrafficBroadcast => {
+                let options = Options { latency: 100, ..load(Workload::Broadcast, 25, 1, 100.0) };
+                vec![options.clone(), partitioned(options)]
+            }
+            Self::Counter => vec![partitioned(load(Workload::GCounter, 3, 1, 100.0))],
+            Self::SingleNodeLog => vec![load(Workload::Kafka, 1, 2, 1000.0)],
+            Self::MultiNodeLog | Self::EfficientLog => vec![load(Workload::Kafka, 2, 2, 1000.0)],
+            Self::SingleNodeTransactions => vec![available(transactions(1, "read-uncommitted"))],
+            Self::ReadUncommitted => {
+                let options = transactions(2, "read-uncommitted");
+                vec![options.clone(), available(partitioned(options))]
+            }
+            Self::ReadCommitted => vec![available(partitioned(transactions(2, "read-committed")))],
+        }
+    }
+}
+
+impl TryFrom<String> for Challenge {
+    type Error = String;
+
+    fn try_from(number: String) -> Result<Self, String> {
+        number.parse()
+    }
+}
+
+impl From<Challenge> for String {
+    fn from(challenge: Challenge) -> Self {
+        challenge.to_string()
+    }
+}

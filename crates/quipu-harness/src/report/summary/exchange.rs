@@ -1,0 +1,56 @@
+//! The lines of a summary that show a wrong reply together with its request.
+
+use quipu_maelstrom::{decode_request, in_reply_to};
+use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+
+use crate::check::{Checked, Validity};
+use crate::history::{Answer, Operation, Options, Run, first_client};
+use crate::words::printable;
+
+/// Maximum length of a message in the summary, in characters.
+const BODY_CHARS: usize = 300;
+
+/// Shows the request and the reply of one operation that makes the run fail. Empty if no single reply is to blame.
+pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    let Some(index) = wrong_operation(options, run, checked) else { return Vec::new() };
+    let op = &run.history[index];
+    let (request, reply) = bodies(options, run, index).unzip();
+    let request = request.map_or_else(|| op.action.to_string(), str::to_owned);
+    let reply = reply.flatten().filter(|_| op.answer != Answer::Missing);
+    let reply = reply.map_or_else(|| op.outcome.to_string(), str::to_owned);
+    let time = op.invoked.since(run.began).as_secs_f64();
+    let when = if run.lacks_times { String::new() } else { format!(" at {time:.3} s") };
+    vec![
+        format!("request      to n{}{when}: {}", op.node, printable(&request, BODY_CHARS)),
+        format!("reply        {}", printable(&reply, BODY_CHARS)),
+    ]
+}
+
+/// The index of the first operation that a failed check objects to.
+fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
+    let first = |is_wrong: &dyn Fn(&Operation) -> bool| run.history.iter().position(is_wrong);
+    let never_succeeds = |op: &Operation| checked.stats.by_function[op.action.name()].ok == 0;
+    let mut failed = checked.findings.iter().filter(|finding| finding.validity == Validity::Invalid);
+    let of_finding = failed.find_map(|finding| match finding.name {
+        "stats" => first(&never_succeeds),
+        "availability" => first(&|op| !op.is_ok()),
+        _ => finding.wrong_reply,
+    });
+    let mut counted = checked.reads.iter().filter(|check| options.strict || checked.requires(check.name));
+    of_finding.or_else(|| counted.find_map(|check| Some(check.examples.first()?.operation)))
+}
+
+/// The bodies of an operation's request and of the reply to it, as far as they were recorded.
+fn bodies<'a>(options: &Options, run: &'a Run, index: usize) -> Option<(&'a str, Option<&'a str>)> {
+    let first_worker = first_client(options.node_count);
+    let is_request =
+        |event: &&TraceEvent| matches!(event.from, Endpoint::Client(client) if client >= first_worker);
+    let mut sent = run.trace.iter().filter(|event| event.kind == TraceKind::Sent);
+    // Each operation sends one request, in the order of the history.
+    let request = sent.by_ref().filter(is_request).nth(index)?;
+    let body = run.bodies.get(request.id)?;
+    let msg_id = decode_request(body).msg_id;
+    let mut replies =
+        sent.filter(|event| event.to == request.from).filter_map(|event| run.bodies.get(event.id));
+    Some((body, replies.find(|reply| in_reply_to(reply) == msg_id)))
+}

@@ -1,0 +1,53 @@
+//! The line of a summary about the faults that occurred, which may be fewer than the options asked for.
+
+use quipu_sim::{LossCause, TraceKind};
+
+use crate::history::fault_window::{self, Occurred};
+use crate::history::{NemesisKind, Options, Run};
+use crate::words::counted;
+
+/// Lists the faults that had an effect, and points out a requested partition that cut no link.
+pub(super) fn line(options: &Options, run: &Run) -> String {
+    let occurred = fault_window::occurred(run);
+    let mut parts: Vec<_> = occurred.iter().map(|faults| describe(faults, run)).collect();
+    let was_cut = occurred.iter().any(|faults| faults.kind == "partition");
+    if options.nemesis.contains(&NemesisKind::Partition) && !was_cut {
+        let why = match options.node_count {
+            1 => "a single node has none",
+            _ if options.thorough => "the load ended first",
+            _ => "this seed drew no partition with an effect; --strict guarantees one",
+        };
+        parts.push(format!("no link was cut ({why})"));
+    }
+    for (kind, words) in [
+        (TraceKind::Lost(LossCause::Partition), "dropped by partitions"),
+        (TraceKind::Lost(LossCause::Down), "sent to a node that was down"),
+        (TraceKind::Lost(LossCause::Loss), "lost at random"),
+        (TraceKind::Duplicated, "duplicated"),
+    ] {
+        let count = run.trace.iter().filter(|event| event.kind == kind).count();
+        // The messages of servers and of stored histories are not recorded.
+        let is_known = !run.trace.is_empty() && run.network.all.send_count > 0;
+        if count > 0 || (was_cut && is_known && kind == TraceKind::Lost(LossCause::Partition)) {
+            parts.push(format!("{} {words}", counted(count, "message")));
+        }
+    }
+    if parts.is_empty() {
+        parts.push(if run.known_options.is_some() { "none in the history" } else { "none" }.into());
+    }
+    format!("faults       {}", parts.join("; "))
+}
+
+fn describe(faults: &Occurred, run: &Run) -> String {
+    let noun = match faults.kind {
+        "store-partition" => "store partition",
+        "slow" => "slowdown",
+        kind => kind,
+    };
+    let count = counted(faults.count, noun);
+    if run.lacks_times {
+        return count;
+    }
+    let load = run.healed.since(run.began).as_secs_f64();
+    format!("{count}, for {:.1} of {load:.1} s", faults.duration.as_secs_f64())
+}

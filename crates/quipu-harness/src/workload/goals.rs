@@ -1,0 +1,209 @@
+//! The goals of each challenge: the demands of its text, including those that Maelstrom does not check.
+
+use quipu_node::Service;
+use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+
+use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
+use super::transactions::{ABSENT_REGISTERS, REPLICATION};
+use crate::check::reads::FINAL_READS_PRESENT;
+use crate::check::{Checked, Goal, Validity};
+use crate::history::{Challenge, Options, Run, Workload};
+use crate::statistics::quantile;
+use crate::words::counted;
+
+/// The limit for "within a few seconds" in challenge 3b, in milliseconds.
+const FEW_SECONDS_MS: u64 = 5000;
+
+/// Measures the goals of a run's challenge, and includes them in the verdict. Does nothing if the run belongs to no
+/// challenge, or was interrupted.
+pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
+    let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else { return };
+    let meter = Meter { options, run, checked };
+    let mut goals = meter.of_maelstrom();
+    goals.extend(meter.of_workload());
+    goals.extend(meter.of_challenge(challenge));
+    checked.require(goals);
+}
+
+/// Measures goals on a run that has been checked.
+struct Meter<'a> {
+    options: &'a Options,
+    run: &'a Run,
+    checked: &'a Checked,
+}
+
+impl Meter<'_> {
+    /// The goals that Maelstrom checks too.
+    fn of_maelstrom(&self) -> Vec<Goal> {
+        let (all, finding) = (self.checked.stats.all, self.checked.workload());
+        let succeeded = format!("{} of {} operations ok", all.ok, all.total());
+        let validity_of =
+            |name| self.checked.findings.iter().find(|it| it.name == name).map(|it| it.validity);
+        let served = match self.options.availability {
+            Some(_) => {
+                Goal::new("availability", "total availability", succeeded, validity_of("availability"))
+            }
+            None => Goal::new("stats", "every kind of request is served", succeeded, validity_of("stats")),
+        };
+        let detail = |name: &str| finding.details.get(name).and_then(serde_json::Value::as_u64).unwrap_or(0);
+        let (demand, measured) = match self.options.workload {
+            Workload::Echo => {
+                ("each reply repeats the payload".into(), format!("{} wrong", detail("error-count")))
+            }
+            Workload::UniqueIds => {
+                ("IDs are unique".into(), counted(detail("duplicated-count"), "duplicate"))
+            }
+            Workload::Broadcast => (
+                "no acknowledged value is lost".into(),
+                format!("{} of {} lost", detail("lost-count"), detail("attempt-count")),
+            ),
+            Workload::GCounter => (
+                "final reads show the sum of the adds".into(),
+                format!("{} of {} wrong", finding.wrong_finals.len(), finding.final_reads),
+            ),
+            Workload::Kafka => {
+                ("no message is lost or reordered".into(), counted(detail("problem-count"), "problem"))
+            }
+            _ => (
+                format!("transactions are {}", self.options.consistency_models),
+                counted(finding.kinds.len(), "violation"),
+            ),
+        };
+        // Quipu's checkers are stricter than Maelstrom's. For example, they judge every final read of a set.
+        let is_beyond_maelstrom = finding.validity != Validity::Valid && finding.maelstrom == Validity::Valid;
+        let correct = Goal::new("workload", &demand, measured, Some(finding.validity));
+        vec![Goal { is_beyond_maelstrom, ..correct }, Goal { is_beyond_maelstrom: false, ..served }]
+    }
+
+    /// The further goals that all challenges of a workload share.
+    fn of_workload(&self) -> Vec<Goal> {
+        let answered = || self.adopt(FINAL_READS_PRESENT, "every node answers its final reads");
+        let mut goals = match self.options.workload {
+            Workload::Broadcast | Workload::GCounter => vec![answered()],
+            Workload::Kafka => vec![
+                answered(),
+                self.adopt(COMMITTED_OFFSETS, "listed offsets were committed"),
+                self.adopt(COMMITS_KEPT, "committed offsets are kept"),
+            ],
+            _ => Vec::new(),
+        };
+        goals.extend(match self.options.workload {
+            _ if self.options.node_count == 1 => None,
+            Workload::Kafka => Some(self.adopt(COMMITS_SHARED, "committed offsets reach all nodes")),
+            Workload::TxnRwRegister => Some(self.adopt(REPLICATION, "writes reach all nodes")),
+            _ => None,
+        });
+        goals
+    }
+
+    /// The goals that only this challenge has.
+    fn of_challenge(&self, challenge: Challenge) -> Vec<Goal> {
+        let efficient = |messages, median_ms, maximum_ms| {
+            vec![
+                self.messages_per_operation(Some(messages)),
+                self.stable_latency("median-latency", "median latency", 0.5, median_ms),
+                self.stable_latency("maximum-latency", "maximum latency", 1.0, maximum_ms),
+            ]
+        };
+        match challenge {
+            Challenge::SingleNodeBroadcast => {
+                vec![self.adopt("read-your-writes", "a read lists all values received")]
+            }
+            Challenge::MultiNodeBroadcast => {
+                let latency = self.stable_latency("maximum-latency", "maximum latency", 1.0, FEW_SECONDS_MS);
+                [latency].into_iter().chain(self.message_size()).collect()
+            }
+            Challenge::FaultTolerantBroadcast => vec![self.reads_served()],
+            // With partitions, these challenges demand correctness only.
+            Challenge::LowLatencyBroadcast if self.options.nemesis.is_empty() => efficient(30.0, 400, 600),
+            Challenge::LowTrafficBroadcast if self.options.nemesis.is_empty() => efficient(20.0, 1000, 2000),
+            Challenge::Counter => {
+                let is_request = |event: &TraceEvent| event.to == Endpoint::Service(Service::SeqKv);
+                self.count("seq-kv-requests", "requests to seq-kv", &is_request).into_iter().collect()
+            }
+            Challenge::EfficientLog => {
+                let failure = quipu_node::KvError::PreconditionFailed.to_string();
+                let is_failure =
+                    |event: &TraceEvent| matches!(event.from, Endpoint::Service(_)) && event.label == failure;
+                let failures = self.count("failed-cas", "failed compare-and-swaps", &is_failure);
+                [self.messages_per_operation(None)].into_iter().chain(failures).collect()
+            }
+            Challenge::SingleNodeTransactions => vec![self.absent_registers()],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Makes an additional check a goal. The result is unknown if the check had nothing to examine.
+    fn adopt(&self, name: &'static str, demand: &str) -> Goal {
+        match self.checked.reads.iter().find(|check| check.name == name && check.checked > 0) {
+            Some(check) => {
+                let measured = format!("{} of {} wrong", check.violations, check.checked);
+                Goal::new(name, demand, measured, Some(Validity::of(check.violations == 0)))
+            }
+            None => Goal::unmeasured(name, demand),
+        }
+    }
+
+    fn absent_registers(&self) -> Goal {
+        // This check is listed only if it fails.
+        let check = self.checked.reads.iter().find(|check| check.name == ABSENT_REGISTERS);
+        let measured = format!("{} wrong", check.map_or(0, |check| check.violations));
+        Goal::new(
+            ABSENT_REGISTERS,
+            "a missing key reads as null",
+            measured,
+            Some(Validity::of(check.is_none())),
+        )
+    }
+
+    /// A node that answers reads from its own data can do so during a partition.
+    fn reads_served(&self) -> Goal {
+        let reads = self.checked.stats.by_function.get("read").copied().unwrap_or_default();
+        let measured = format!("{} of {} reads ok", reads.ok, reads.total());
+        let validity = Validity::of(reads.ok == reads.total());
+        Goal::new("reads-served", "reads succeed during partitions", measured, Some(validity))
+    }
+
+    /// Maelstrom's `:net :servers :msgs-per-op`.
+    fn messages_per_operation(&self, limit: Option<f64>) -> Goal {
+        const NAME: &str = "messages-per-operation";
+        let below = limit.map(|limit| format!(" below {limit}")).unwrap_or_default();
+        let demand = format!("messages per operation{below}");
+        let Some(value) = self.run.messages_per_operation() else { return Goal::unmeasured(NAME, &demand) };
+        let validity = limit.map(|limit| Validity::of(value < limit));
+        Goal { value: Some(value), ..Goal::new(NAME, &demand, format!("{value:.2}"), validity) }
+    }
+
+    /// A quantile of Maelstrom's `:stable-latencies`: the time after which no read misses a value.
+    fn stable_latency(&self, name: &'static str, words: &str, share: f64, limit_ms: u64) -> Goal {
+        let demand = format!("{words} below {limit_ms} ms");
+        let latencies = self.checked.workload().visible_after.as_deref().unwrap_or_default();
+        let Some(ms) = quantile(latencies, share) else { return Goal::unmeasured(name, &demand) };
+        let validity = Validity::of(ms < limit_ms);
+        Goal { value: Some(ms as f64), ..Goal::new(name, &demand, format!("{ms} ms"), Some(validity)) }
+    }
+
+    /// Reports the largest message between nodes, which shows whether they send their whole state.
+    fn message_size(&self) -> Option<Goal> {
+        let between_nodes = self.sent().filter(|event| !event.from.is_client() && !event.to.is_client());
+        let bytes = between_nodes.filter_map(|event| self.run.bodies.get(event.id)).map(str::len).max()?;
+        let goal = Goal::new("message-bytes", "largest message between nodes", counted(bytes, "byte"), None);
+        Some(Goal { value: Some(bytes as f64), ..goal })
+    }
+
+    /// Reports the number of some messages. `None` if messages were not recorded.
+    fn count(
+        &self,
+        name: &'static str,
+        words: &str,
+        is_counted: &dyn Fn(&TraceEvent) -> bool,
+    ) -> Option<Goal> {
+        let count = self.sent().filter(|event| is_counted(event)).count();
+        let goal = Goal { value: Some(count as f64), ..Goal::new(name, words, count.to_string(), None) };
+        (!self.run.trace.is_empty()).then_some(goal)
+    }
+
+    fn sent(&self) -> impl Iterator<Item = &TraceEvent> {
+        self.run.trace.iter().filter(|event| event.kind == TraceKind::Sent)
+    }
+}

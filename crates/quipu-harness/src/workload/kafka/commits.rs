@@ -1,0 +1,122 @@
+//! Checks that acknowledged commits of offsets are kept, and that they reach the other nodes.
+//!
+//! The protocol does not say how commits combine. A node may keep the highest offset or the latest one, and may
+//! replicate asynchronously. So a listed offset is wrong only if it is below every commit that could still be in effect.
+
+use std::time::Duration;
+
+use quipu_node::Time;
+
+use super::offsets::{self, Offset};
+use crate::check::reads::REPLICATION_LAG;
+use crate::check::{Lives, ReadCheck};
+use crate::history::{Action, Operation, Outcome};
+use crate::maps::SlabMap;
+use crate::workload::with_last_reads;
+
+/// The name of the check that a node lists the commits that it has acknowledged.
+pub(crate) const COMMITS_KEPT: &str = "commits-kept";
+
+/// The name of the check that, after the quiet time, a node lists the commits that other nodes have acknowledged.
+pub(crate) const COMMITS_SHARED: &str = "commits-shared";
+
+/// A commit of one log's offset that may have happened.
+pub(super) struct Commit<'a> {
+    op: &'a Operation,
+    offset: Offset,
+}
+
+/// The commits of each log, in order of invocation.
+pub(super) fn by_log(history: &[Operation]) -> SlabMap<u64, Vec<Commit<'_>>> {
+    let mut commits: SlabMap<u64, Vec<Commit<'_>>> = SlabMap::new();
+    for (op, client) in with_last_reads(history) {
+        if op.action == Action::CommitOffsets && !matches!(op.outcome, Outcome::Fail(_)) {
+            for (key, offset) in client.consumer.uncommitted {
+                commits.entry(key).or_default().push(Commit { op, offset });
+            }
+        }
+    }
+    commits
+}
+
+/// Checks every offset that was listed or left out. Returns the checks that had something to examine.
+pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
+    let commits = by_log(history);
+    let load_ended =
+        history.iter().filter(|op| !op.is_final).map(|op| op.completed).max().unwrap_or_default();
+    let (mut kept, mut shared) = (ReadCheck::new(COMMITS_KEPT), ReadCheck::new(COMMITS_SHARED));
+    for (index, list) in history.iter().enumerate() {
+        let (Action::Assign { keys, .. }, Outcome::Ok(reply)) = (&list.action, &list.outcome) else {
+            continue;
+        };
+        let listed = offsets::committed(reply);
+        for key in keys {
+            let Some(commits) = commits.get(key) else { continue };
+            let listing = Listing { lives, list, key: *key, offset: listed.get(key).copied(), commits };
+            let own = listing.due(list.invoked, true);
+            if !own.is_empty() {
+                kept.note(index, listing.problem(&own));
+            }
+            // `seq-kv` may hide the last writes of the load from other nodes for good, so these are not due.
+            let foreign = if list.is_final { listing.due(load_ended, false) } else { Vec::new() };
+            if !foreign.is_empty() {
+                shared.note(index, listing.problem(&foreign));
+            }
+        }
+    }
+    [kept, shared].into_iter().filter(|check| check.checked > 0)
+}
+
+/// The offset of one log in a reply to `list_committed_offsets`.
+struct Listing<'a> {
+    lives: &'a Lives,
+    list: &'a Operation,
+    key: u64,
+    offset: Option<Offset>,
+    commits: &'a [Commit<'a>],
+}
+
+impl Listing<'_> {
+    /// The latest commit of each node that the listing must reflect: acknowledged well before `until`, and without a
+    /// restart since. `is_own` selects the listing node, or else the other nodes.
+    fn due(&self, until: Time, is_own: bool) -> Vec<&Commit<'_>> {
+        let mut latest: Vec<&Commit<'_>> = Vec::new();
+        for commit in self.commits.iter().rev() {
+            let op = commit.op;
+            let is_one_life = |node| self.lives.is_one_life(node, op.invoked, self.list.completed);
+            if (op.node == self.list.node) == is_own
+                && op.is_ok()
+                && op.completed + REPLICATION_LAG < until
+                && latest.iter().all(|later| later.op.node != op.node)
+                && is_one_life(op.node)
+                && is_one_life(self.list.node)
+            {
+                latest.push(commit);
+            }
+        }
+        latest
+    }
+
+    /// Describes the listing if it is below all commits that those in `due` have not replaced.
+    fn problem(&self, due: &[&Commit<'_>]) -> Option<String> {
+        // Commits at another node may overtake each other on their way here.
+        let lag = |op: &Operation| if op.node == self.list.node { Duration::ZERO } else { REPLICATION_LAG };
+        let is_replaced = |op: &Operation| {
+            op.is_ok()
+                && due.iter().any(|due| due.op.node == op.node && op.completed + lag(op) < due.op.invoked)
+        };
+        let in_effect =
+            self.commits.iter().filter(|it| it.op.invoked <= self.list.completed && !is_replaced(it.op));
+        let lowest = in_effect.map(|commit| commit.offset).min()?;
+        let Commit { op, offset } = due.first()?;
+        // Clients treat a missing offset as 0.
+        (self.offset.unwrap_or(0) < lowest).then(|| {
+            let listed = self.offset.map_or_else(|| "no offset".into(), |offset| format!("offset {offset}"));
+            let ago = self.list.invoked.since(op.completed).as_secs_f64();
+            format!(
+                "n{} lists {listed} for log {}, although n{} acknowledged a commit of offset {offset} {ago:.1} s earlier",
+                self.list.node, self.key, op.node
+            )
+        })
+    }
+}

@@ -1,0 +1,133 @@
+//! Checks that writes reach the other nodes.
+//!
+//! Weak consistency models hold trivially for nodes that never exchange a message. This check demands replication, but
+//! not convergence: nodes that apply writes in order of arrival may end with different values.
+
+use std::time::Duration;
+
+use quipu_node::{MicroKind, MicroOperation, Value};
+
+use super::{number, results};
+use crate::check::reads::{ANSWERS_MIN, REPLICATION_LAG};
+use crate::check::{Lives, ReadCheck};
+use crate::history::{Action, Operation};
+use crate::maps::SlabMap;
+use crate::workload::probe_keys;
+
+/// The name of the check.
+pub(crate) const REPLICATION: &str = "replication";
+
+/// The transactions that read a sample of the written keys. `change` is the workload's kind of write.
+pub(super) fn probes(history: &[Operation], change: MicroKind, length_max: usize, node: u16) -> Vec<Action> {
+    let writes = Writes::of(history);
+    let Some(last_key) = writes.0.keys().next_back() else { return Vec::new() };
+    // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to date.
+    let unused_key = last_key.saturating_add(1 + u64::from(node));
+    let write = MicroOperation { kind: change, key: unused_key.into(), value: 1_u64.into() };
+    let read = |key: &u64| MicroOperation { kind: MicroKind::Read, key: (*key).into(), value: Value::Null };
+    let keys = probe_keys(writes.0.keys().copied().collect());
+    let reads = keys.chunks(length_max).map(|keys| keys.iter().map(read).collect());
+    [vec![write]].into_iter().chain(reads).map(Action::Transact).collect()
+}
+
+/// Checks a history. `None` if it gives no evidence, as with a single node.
+pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
+    let writes = Writes::of(history);
+    let reads: Vec<_> = history.iter().enumerate().flat_map(|(index, op)| Read::all(index, op)).collect();
+    let mut check = ReadCheck::new(REPLICATION);
+    let chances: Vec<_> =
+        reads.iter().filter_map(|read| Some((read, writes.time_to_arrive(lives, read)?))).collect();
+    // Nodes may replicate in batches, so at least one write must have had plenty of time.
+    if let Some((first, _)) = chances.iter().find(|(_, time)| *time > REPLICATION_LAG)
+        && chances.len() >= ANSWERS_MIN as usize
+    {
+        let is_foreign = |read: &Read<'_>| writes.shown(read).any(|(_, writer)| writer.node != read.op.node);
+        let text = || format!("no node saw another's write, although {} reads followed one", chances.len());
+        check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
+    }
+    let mut finals: SlabMap<u64, Vec<&Read<'_>>> = SlabMap::new();
+    for read in reads.iter().filter(|read| read.op.is_final) {
+        finals.entry(read.key).or_default().push(read);
+    }
+    for reads in finals.values().filter(|reads| reads.len() > 1) {
+        for read in reads {
+            check.note(read.index, reads.iter().find_map(|other| writes.missed(read, other)));
+        }
+    }
+    (check.checked > 0).then_some(check)
+}
+
+/// A read in a successful transaction.
+struct Read<'a> {
+    /// The index of the transaction in the history.
+    index: usize,
+    op: &'a Operation,
+    key: u64,
+    value: &'a Value,
+}
+
+impl<'a> Read<'a> {
+    fn all(index: usize, op: &'a Operation) -> impl Iterator<Item = Self> {
+        let answered = results(op).filter(|_| op.is_ok()).unwrap_or_default();
+        let reads = answered.iter().filter(|operation| operation.kind == MicroKind::Read);
+        reads.filter_map(move |read| Some(Self { index, op, key: number(&read.key)?, value: &read.value }))
+    }
+
+    /// The elements of a list, or the value of a register.
+    fn values(&self) -> &'a [Value] {
+        self.value.as_list().unwrap_or(std::slice::from_ref(self.value))
+    }
+}
+
+/// The values that were written to each key during the load, with their transactions.
+struct Writes<'a>(SlabMap<u64, Vec<(&'a Value, &'a Operation)>>);
+
+impl<'a> Writes<'a> {
+    fn of(history: &'a [Operation]) -> Self {
+        let mut writes: SlabMap<u64, Vec<_>> = SlabMap::new();
+        for op in history.iter().filter(|op| !op.is_final) {
+            let Action::Transact(asked) = &op.action else { continue };
+            for write in asked.iter().filter(|operation| operation.kind != MicroKind::Read) {
+                if let Some(key) = number(&write.key) {
+                    writes.entry(key).or_default().push((&write.value, op));
+                }
+            }
+        }
+        Self(writes)
+    }
+
+    fn to(&self, key: u64) -> impl Iterator<Item = (&'a Value, &'a Operation)> {
+        self.0.get(&key).into_iter().flatten().copied()
+    }
+
+    /// The writes that a read shows.
+    fn shown(&self, read: &Read<'_>) -> impl Iterator<Item = (&'a Value, &'a Operation)> {
+        self.to(read.key).filter(|(value, _)| read.values().contains(value))
+    }
+
+    /// The time that the last write before a read has had to arrive over an intact network. `None` if it was at the same
+    /// node.
+    fn time_to_arrive(&self, lives: &Lives, read: &Read<'_>) -> Option<Duration> {
+        let (_, writer) =
+            self.to(read.key).filter(|(_, op)| op.is_ok() && op.invoked <= read.op.completed).last()?;
+        let sent = lives.connected_since(read.op.invoked).max(writer.completed);
+        (writer.node != read.op.node).then(|| read.op.invoked.since(sent))
+    }
+
+    /// Describes a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
+    fn missed(&self, read: &Read<'_>, other: &Read<'_>) -> Option<String> {
+        let node = read.op.node;
+        // A register hides earlier writes. Only a value that the node itself wrote earlier proves that a write is missing.
+        let may_hide = |writer: &Operation| {
+            read.value.as_list().is_none()
+                && self.shown(read).any(|(_, shown)| shown.node != node || shown.completed >= writer.invoked)
+        };
+        let (value, writer) = self.shown(other).find(|(value, writer)| {
+            writer.is_ok() && writer.node != node && !read.values().contains(value) && !may_hide(writer)
+        })?;
+        Some(format!(
+            "after the quiet time, n{node} still reads {} from key {}: n{}'s write of {value} has not reached it",
+            read.value, read.key, writer.node
+        ))
+    }
+}
