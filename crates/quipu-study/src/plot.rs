@@ -1,13 +1,14 @@
-//! Pictures: line charts, and a map over two axes. The SVG is the same on every machine and readable on light and
-//! dark backgrounds: the background is transparent, the text is grey, and the colours contrast with both.
+//! Line charts, and a map over two axes, as SVG. A picture is the same on every machine, has the colours of the course,
+//! and follows the reader's colour scheme.
 
-use std::error::Error;
-use std::ops::Range;
+mod curves;
+mod scale;
 
-use plotters::coord::Shift;
-use plotters::coord::ranged1d::{DefaultFormatting, KeyPointHint, Ranged};
-use plotters::coord::types::RangedCoordf64;
-use plotters::prelude::*;
+use std::fmt::Write as _;
+
+use crate::table::escaped;
+use curves::Curve;
+use scale::Scale;
 
 /// A picture with its caption.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,7 +28,7 @@ pub struct Line {
     pub name: String,
     /// The number of the colour.
     pub colour: usize,
-    /// Draws a dashed line without marks, for a prediction.
+    /// Draws rings instead of a line, for a prediction.
     pub predicted: bool,
     /// The points.
     pub points: Vec<(f64, f64)>,
@@ -63,188 +64,47 @@ pub struct Axes {
     pub marked: Option<(f64, f64, &'static str)>,
 }
 
-const INK: RGBColor = RGBColor(118, 118, 118);
-const COLOURS: [RGBColor; 9] = [
-    RGBColor(86, 156, 214),
-    RGBColor(31, 119, 190),
-    RGBColor(23, 160, 150),
-    RGBColor(224, 130, 20),
-    RGBColor(209, 73, 91),
-    RGBColor(160, 60, 120),
-    RGBColor(60, 150, 60),
-    RGBColor(142, 107, 191),
-    RGBColor(130, 110, 80),
-];
-const WIDTH: u32 = 820;
-const HEIGHT: u32 = 420;
-const LEGEND: u32 = 175;
+const STYLE: &str = include_str!("plot/plot.css");
+/// The number of colours in the style sheet.
+const COLOURS: usize = 9;
 
-type Drawn<'a> = DrawingArea<SVGBackend<'a>, Shift>;
-type Failure = Box<dyn Error>;
+/// The layout of a chart, in pixels. It is narrow enough to stay legible on a phone.
+const WIDTH: f64 = 500.0;
+const LEFT: f64 = 56.0;
+const RIGHT: f64 = WIDTH - 20.0;
+const TOP: f64 = 62.0;
+const BOTTOM: f64 = 290.0;
+const LEGEND_ROW: f64 = 21.0;
 
 /// Draws a line chart. The caption describes it.
 pub fn lines(name: &'static str, caption: impl Into<String>, axes: &Axes, lines: &[Line]) -> Picture {
-    let mut svg = String::new();
-    // Drawing into a string can only fail through an error in this module.
-    let drawn = draw(&mut svg, axes, lines);
-    debug_assert!(drawn.is_ok(), "{name}: {drawn:?}");
-    Picture { name, caption: caption.into(), svg: finished(&svg) }
-}
-
-fn draw(svg: &mut String, axes: &Axes, lines: &[Line]) -> Result<(), Failure> {
-    let root = SVGBackend::with_string(svg, (WIDTH, HEIGHT)).into_drawing_area();
-    let (left, right) = root.split_horizontally(WIDTH - LEGEND);
-    let (x0, x1) = bounds(lines.iter().flat_map(|line| &line.points).map(|point| point.0), axes.log_x, false);
-    let (y0, y1) = bounds(lines.iter().flat_map(|line| &line.points).map(|point| point.1), axes.log_y, true);
-    chart(&left, axes, lines, Scale::new(x0..x1, axes.log_x), Scale::new(y0..y1, axes.log_y), y1)?;
-    legend(&right, lines)?;
-    root.present()?;
-    Ok(())
-}
-
-/// The range from the smallest to the largest value, with a margin. A linear vertical axis starts at zero.
-fn bounds(values: impl Iterator<Item = f64>, log: bool, vertical: bool) -> (f64, f64) {
-    let (mut low, mut high) = (f64::INFINITY, f64::NEG_INFINITY);
-    for value in values.filter(|value| !log || *value > 0.0) {
-        low = low.min(value);
-        high = high.max(value);
-    }
-    if !low.is_finite() {
-        return (0.1, 1.0);
-    }
-    match (log, vertical) {
-        (true, true) => (low * 0.7, high * 1.5),
-        (true, false) => (low, high.max(low * 1.01)),
-        (false, true) => (low.min(0.0), if high > 0.0 { high * 1.06 } else { 1.0 }),
-        (false, false) => (low, high.max(low + 1e-6)),
-    }
-}
-
-/// A linear or logarithmic axis. With one type for both, the chart is compiled once instead of four times.
-enum Scale {
-    Linear(RangedCoordf64),
-    Logarithmic(LogCoord<f64>),
-}
-
-impl Scale {
-    fn new(range: Range<f64>, log: bool) -> Self {
-        if log { Self::Logarithmic(range.log_scale().into()) } else { Self::Linear(range.into()) }
-    }
-}
-
-impl Ranged for Scale {
-    type FormatOption = DefaultFormatting;
-    type ValueType = f64;
-
-    fn map(&self, value: &f64, limit: (i32, i32)) -> i32 {
-        match self {
-            Self::Linear(axis) => axis.map(value, limit),
-            Self::Logarithmic(axis) => axis.map(value, limit),
+    let (xs, ys): (Vec<f64>, Vec<f64>) = lines.iter().flat_map(|line| line.points.iter().copied()).unzip();
+    let x = Scale::over(&xs, axes.log_x, (LEFT, RIGHT));
+    let y = Scale::over(&ys, axes.log_y, (BOTTOM, TOP)).with_margin();
+    let mut svg = Svg::default();
+    svg.frame(axes, &x, &y);
+    let place = |&(at, value): &(f64, f64)| (x.pixel(at), y.pixel(value));
+    let measured = lines.iter().filter(|line| !line.predicted).map(|line| Curve {
+        name: line.name.clone(),
+        colour: line.colour % COLOURS,
+        points: line.points.iter().map(place).collect(),
+    });
+    let mut curves = curves::merged(measured.collect());
+    let is_moved = curves::separate(&mut curves);
+    let mut row = BOTTOM + 46.0;
+    for curve in &curves {
+        row += LEGEND_ROW;
+        svg.curve(curve, row);
+        let predictions = lines.iter().filter(|line| line.predicted && line.colour % COLOURS == curve.colour);
+        for (x, y) in predictions.flat_map(|line| &line.points).map(place) {
+            svg.put(format_args!("<circle class='ring c{}' cx='{x:.1}' cy='{y:.1}' r='5.5'/>", curve.colour));
         }
     }
-
-    fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
-        match self {
-            Self::Linear(axis) => axis.key_points(hint),
-            Self::Logarithmic(axis) => axis.key_points(hint),
-        }
+    if is_moved {
+        row += LEGEND_ROW;
+        svg.text("soft", (14.0, row), "Curves that would overlap are drawn side by side.");
     }
-
-    fn range(&self) -> Range<f64> {
-        match self {
-            Self::Linear(axis) => axis.range(),
-            Self::Logarithmic(axis) => axis.range(),
-        }
-    }
-}
-
-fn chart(area: &Drawn<'_>, axes: &Axes, lines: &[Line], x: Scale, y: Scale, top: f64) -> Result<(), Failure> {
-    let mut chart = ChartBuilder::on(area)
-        .caption(axes.title, ("sans-serif", 17).into_font().color(&INK))
-        .margin(10)
-        .x_label_area_size(44)
-        .y_label_area_size(74)
-        .build_cartesian_2d(x, y)?;
-    chart
-        .configure_mesh()
-        .x_desc(axes.x)
-        .y_desc(axes.y)
-        .axis_style(INK)
-        .bold_line_style(INK.mix(0.25))
-        .light_line_style(TRANSPARENT)
-        .label_style(("sans-serif", 13).into_font().color(&INK))
-        .axis_desc_style(("sans-serif", 14).into_font().color(&INK))
-        .x_labels(9)
-        .y_labels(8)
-        .x_label_formatter(&|value| short(*value))
-        .y_label_formatter(&|value| short(*value))
-        .draw()?;
-    if let Some((from, to, what)) = axes.marked {
-        let bottom = if axes.log_y { top * 1e-9 } else { 0.0 };
-        let corners = [(from, bottom), (to, top)];
-        chart.draw_series([Rectangle::new(corners, INK.mix(0.15).filled())])?;
-        let style = ("sans-serif", 13).into_font().color(&INK);
-        chart.draw_series([Text::new(what, (from + (to - from) * 0.04, top * 0.985), style)])?;
-    }
-    for (index, line) in lines.iter().enumerate() {
-        let colour = COLOURS[line.colour % COLOURS.len()];
-        let extra = 2 * covering(lines, index, axes.log_y);
-        if line.predicted {
-            let dashes = DashedLineSeries::new(line.points.iter().copied(), 5, 4, colour.stroke_width(1));
-            chart.draw_series(dashes)?;
-        } else {
-            chart.draw_series(LineSeries::new(
-                line.points.iter().copied(),
-                colour.stroke_width(2 + 2 * extra),
-            ))?;
-            if line.points.len() <= 40 {
-                chart.draw_series(
-                    line.points.iter().map(|point| Circle::new(*point, 3 + extra, colour.filled())),
-                )?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The number of later lines that cover most of this one. It is drawn wider, so that it shows on both sides of them.
-fn covering(lines: &[Line], index: usize, log: bool) -> u32 {
-    let heights = lines.iter().flat_map(|line| &line.points).map(|point| point.1);
-    let (low, high) = bounds(heights, log, true);
-    let place = |height: f64| {
-        if log { (height / low).ln() / (high / low).ln() } else { (height - low) / (high - low) }
-    };
-    let own = &lines[index].points;
-    let covers = |other: &&Line| {
-        let same = own.iter().filter(|(x, y)| {
-            other.points.iter().any(|(at, height)| {
-                at.total_cmp(x).is_eq() && (place(*height) - place(*y)).abs() < LINE_WIDTH_SHARE
-            })
-        });
-        !other.predicted && 2 * same.count() > own.len()
-    };
-    let count = lines[index + 1..].iter().filter(covers).count();
-    u32::try_from(count).unwrap_or(0)
-}
-
-/// Lines closer than this share of the picture's height look like one.
-const LINE_WIDTH_SHARE: f64 = 0.012;
-
-fn legend(area: &Drawn<'_>, lines: &[Line]) -> Result<(), Failure> {
-    let style = ("sans-serif", 13).into_font().color(&INK);
-    for (row, line) in (0_i32..).zip(lines.iter().filter(|line| !line.name.is_empty())) {
-        let y = 56 + 22 * row;
-        let colour = COLOURS[line.colour % COLOURS.len()];
-        let strokes: &[(i32, i32)] = if line.predicted { &[(2, 7), (11, 16), (20, 25)] } else { &[(2, 25)] };
-        for (from, to) in strokes {
-            area.draw(&PathElement::new(vec![(*from, y), (*to, y)], colour.stroke_width(2)))?;
-        }
-        if !line.predicted {
-            area.draw(&Circle::new((13, y), 3, colour.filled()))?;
-        }
-        area.draw(&Text::new(line.name.clone(), (32, y - 7), style.clone()))?;
-    }
-    Ok(())
+    Picture { name, caption: caption.into(), svg: svg.finish(axes.title, WIDTH, row + 16.0) }
 }
 
 /// Draws a map: for each pair of values on the two axes, a short text on a colour.
@@ -255,69 +115,88 @@ pub fn map(
     (columns, rows): (&[String], &[String]),
     cells: &[Vec<(String, usize)>],
 ) -> Picture {
-    let mut svg = String::new();
-    let drawn = draw_map(&mut svg, (title, x, y), (columns, rows), cells);
-    debug_assert!(drawn.is_ok(), "{name}: {drawn:?}");
-    Picture { name, caption: caption.into(), svg: finished(&svg) }
-}
-
-fn draw_map(
-    svg: &mut String,
-    (title, x, y): (&str, &str, &str),
-    (columns, rows): (&[String], &[String]),
-    cells: &[Vec<(String, usize)>],
-) -> Result<(), Failure> {
-    let (left, top, wide, high) = (110, 50, 118, 44);
-    let count = |items: usize| i32::try_from(items).unwrap_or(0);
-    let bottom = top + high * count(rows.len());
-    let size = (WIDTH, u32::try_from(bottom + 60).unwrap_or(HEIGHT));
-    let root = SVGBackend::with_string(svg, size).into_drawing_area();
-    let ink = |size: i32| ("sans-serif", size).into_font().color(&INK);
-    root.draw(&Text::new(title, (left, 14), ink(17)))?;
-    for (row, cells) in (0_i32..).zip(cells) {
-        let above = top + high * row;
-        root.draw(&Text::new(rows[usize::try_from(row)?].clone(), (62, above + 14), ink(13)))?;
-        for (column, (text, colour)) in (0_i32..).zip(cells) {
-            let begin = left + wide * column;
-            let corners = [(begin + 1, above + 1), (begin + wide - 1, above + high - 1)];
-            let colour = COLOURS[*colour % COLOURS.len()];
-            root.draw(&Rectangle::new(corners, colour.mix(0.35).filled()))?;
-            root.draw(&Rectangle::new(corners, colour.stroke_width(1)))?;
-            root.draw(&Text::new(text.clone(), (begin + 8, above + 14), ink(13)))?;
+    let text_width = |text: &String| 7.0 * text.chars().count() as f64;
+    let left = 26.0 + rows.iter().map(text_width).fold(0.0, f64::max);
+    let texts = cells.iter().flatten().map(|(text, _)| text).chain(columns);
+    let (wide, high) = (12.0 + texts.map(text_width).fold(0.0, f64::max), 40.0);
+    let middle = |column: usize| left + wide * (column as f64 + 0.5);
+    let mut svg = Svg::default();
+    svg.text("soft", (14.0, TOP - 12.0), y);
+    let mut top = TOP;
+    for (row, cells) in rows.iter().zip(cells) {
+        svg.text("soft end", (left - 8.0, top + 24.0), row);
+        for (column, (text, colour)) in cells.iter().enumerate() {
+            svg.put(format_args!(
+                "<rect class='cell c{}' x='{:.1}' y='{top}' width='{}' height='{}' rx='4'/>",
+                colour % COLOURS,
+                middle(column) - wide / 2.0 + 1.0,
+                wide - 2.0,
+                high - 2.0
+            ));
+            svg.text("middle", (middle(column), top + 24.0), text);
         }
+        top += high;
     }
-    for (column, text) in (0_i32..).zip(columns) {
-        root.draw(&Text::new(text.clone(), (left + wide * column + 8, bottom + 8), ink(13)))?;
+    for (column, text) in columns.iter().enumerate() {
+        svg.text("soft middle", (middle(column), top + 16.0), text);
     }
-    root.draw(&Text::new(x, (left + 8, bottom + 32), ink(14)))?;
-    root.draw(&Text::new(y, (4, 30), ink(14)))?;
-    root.present()?;
-    Ok(())
+    let right = left + wide * columns.len() as f64;
+    svg.text("soft middle", (f64::midpoint(left, right), top + 38.0), x);
+    Picture { name, caption: caption.into(), svg: svg.finish(title, WIDTH.max(right + 14.0), top + 52.0) }
 }
 
-/// Numbers in short form: 0.5, 20, 3 k.
-fn short(value: f64) -> String {
-    match value.abs() {
-        1e6.. => format!("{} M", trimmed(value / 1e6)),
-        1e4.. => format!("{} k", trimmed(value / 1e3)),
-        _ => trimmed(value),
+/// The elements of a picture that is being drawn.
+#[derive(Default)]
+struct Svg(String);
+
+impl Svg {
+    fn put(&mut self, element: std::fmt::Arguments<'_>) {
+        let _ = writeln!(self.0, "{element}");
     }
-}
 
-fn trimmed(value: f64) -> String {
-    let decimals = if value.abs() >= 10.0 {
-        0
-    } else if value.abs() >= 1.0 {
-        1
-    } else {
-        3
-    };
-    let text = format!("{value:.decimals$}");
-    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
-}
+    fn text(&mut self, class: &str, (x, y): (f64, f64), text: &str) {
+        self.put(format_args!("<text class='{class}' x='{x:.1}' y='{y:.1}'>{}</text>", escaped(text)));
+    }
 
-/// An SVG that scales with the page and ends with a line feed.
-fn finished(svg: &str) -> String {
-    let svg = svg.replacen("<svg ", "<svg role=\"img\" style=\"max-width:100%;height:auto\" ", 1);
-    format!("{}\n", svg.trim_end())
+    /// Draws the marked range, the grid, and the labels of both axes.
+    fn frame(&mut self, axes: &Axes, x: &Scale, y: &Scale) {
+        if let Some((from, to, label)) = axes.marked {
+            let (from, to, height) = (x.pixel(from), x.pixel(to), BOTTOM - TOP);
+            let width = to - from;
+            self.put(format_args!(
+                "<rect class='marked' x='{from:.1}' y='{TOP}' width='{width:.1}' height='{height}'/>"
+            ));
+            self.text("soft middle", (f64::midpoint(from, to), TOP - 5.0), label);
+        }
+        for (at, label) in x.ticks() {
+            self.put(format_args!("<path class='grid' d='M{at:.1} {TOP}V{BOTTOM}'/>"));
+            self.text("soft middle", (at, BOTTOM + 20.0), &label);
+        }
+        for (at, label) in y.ticks() {
+            self.put(format_args!("<path class='grid' d='M{LEFT} {at:.1}H{RIGHT}'/>"));
+            self.text("soft end", (LEFT - 8.0, at + 4.5), &label);
+        }
+        self.text("soft middle", (f64::midpoint(LEFT, RIGHT), BOTTOM + 40.0), axes.x);
+        self.text("soft", (14.0, TOP - 14.0), axes.y);
+    }
+
+    /// Draws a curve, and its entry in the legend with the baseline at `row`.
+    fn curve(&mut self, Curve { name, colour, points }: &Curve, row: f64) {
+        let path: Vec<String> = points.iter().map(|(x, y)| format!("{x:.1} {y:.1}")).collect();
+        self.put(format_args!("<path class='line c{colour}' d='M{}M14 {}h22'/>", path.join("L"), row - 4.5));
+        if points.len() <= 12 {
+            self.put(format_args!("<path class='dots c{colour}' d='M{}h0'/>", path.join("h0M")));
+        }
+        self.text("", (44.0, row), name);
+    }
+
+    fn finish(self, title: &str, width: f64, height: f64) -> String {
+        let (title, elements) = (escaped(title), self.0);
+        format!(
+            "<svg xmlns='http://www.w3.org/2000/svg' class='plot' role='img' aria-label=\"{title}\" \
+             viewBox='0 0 {width} {height}' width='{width}' height='{height}'>\n<style>\n{STYLE}</style>\n\
+             <rect class='paper' width='{width}' height='{height}' rx='8'/>\n\
+             <text class='title' x='14' y='24'>{title}</text>\n{elements}</svg>\n"
+        )
+    }
 }

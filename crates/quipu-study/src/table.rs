@@ -21,8 +21,11 @@ impl Cell {
         match self {
             Self::Text(text) => text.clone(),
             Self::Whole(number) => number.to_string(),
-            // Avoids a minus sign before zero.
-            Self::Number(number, decimals) => format!("{:.decimals$}", number + 0.0),
+            Self::Number(number, decimals) => {
+                let text = format!("{number:.decimals$}");
+                // A small negative number rounds to zero, which has no sign.
+                if text.contains(|digit| ('1'..='9').contains(&digit)) { text } else { text.replace('-', "") }
+            }
             Self::None => String::new(),
         }
     }
@@ -129,22 +132,38 @@ impl Table {
 
     /// As HTML.
     pub fn to_html(&self) -> String {
-        let mut html = String::from("<div class=\"wide\"><table><thead><tr>");
-        for column in &self.columns {
-            let _ = write!(html, "<th>{}</th>", escaped(column));
+        let class = |cell: &Cell| if cell.is_number() { " class=\"n\"" } else { "" };
+        let mut html = String::from("<div class=\"wide\" tabindex=\"0\"><table><thead><tr>");
+        for (place, column) in self.columns.iter().enumerate() {
+            let number = self.rows.iter().filter_map(|row| row.get(place)).find(|cell| cell.is_number());
+            let _ = write!(html, "<th{}>{}</th>", number.map_or("", class), escaped(column));
         }
         html.push_str("</tr></thead><tbody>\n");
         for row in &self.rows {
             html.push_str("<tr>");
             for cell in row {
-                let class = if cell.is_number() { " class=\"n\"" } else { "" };
-                let _ = write!(html, "<td{class}>{}</td>", escaped(&cell.text()));
+                let _ = write!(html, "<td{}>{}</td>", class(cell), inline(&cell.text()));
             }
             html.push_str("</tr>\n");
         }
         html.push_str("</tbody></table></div>\n");
         html
     }
+}
+
+/// Converts text to HTML, with the two forms of Markdown that the report uses: `` `code` `` and `**bold**`.
+pub(crate) fn inline(text: &str) -> String {
+    let wrapped = |text: &str, mark: &str, tag: &str| -> String {
+        let parts = text.split(mark).enumerate();
+        parts
+            .map(
+                |(number, part)| {
+                    if number % 2 == 0 { part.to_owned() } else { format!("<{tag}>{part}</{tag}>") }
+                },
+            )
+            .collect()
+    };
+    wrapped(&wrapped(&escaped(text), "`", "code"), "**", "b")
 }
 
 /// Escapes text for HTML.

@@ -2,39 +2,40 @@
 
 use std::fmt::Write as _;
 
-use crate::sweep::{Section, Study};
+use super::Report;
+use crate::sweep::Section;
 
 /// The report as Markdown text. Without files beside it, it has neither pictures nor links to them.
-pub(super) fn page(sections: &[Section], study: &Study, quick: bool, has_files: bool) -> String {
+pub(super) fn page(report: &Report, has_files: bool) -> String {
     let mut text = format!("# {}\n\n", super::TITLE);
-    for paragraph in super::introduction(study, quick) {
-        let _ = writeln!(text, "{paragraph}\n");
+    for section in &report.conclusions {
+        add_section(&mut text, section, has_files);
     }
-    for section in sections {
+    let _ = writeln!(text, "## {}\n\n{}\n", super::MEASUREMENTS, report.method.join("\n\n"));
+    for section in &report.measurements {
         let _ = writeln!(text, "- [{}](#{})", section.title, anchor(section.title));
     }
-    for section in sections {
-        let _ = writeln!(text, "\n## {}\n", section.title);
-        for paragraph in &section.text {
-            let _ = writeln!(text, "{paragraph}\n");
-        }
-        for picture in section.pictures.iter().filter(|_| has_files) {
-            let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
-            let _ = writeln!(text, "*{}*\n", picture.caption);
-        }
-        for table in &section.tables {
-            if !table.shown && !has_files {
-                continue;
-            }
-            let name = table.name;
-            let link = if has_files { format!(" [csv/{name}.csv](csv/{name}.csv)") } else { String::new() };
-            let _ = writeln!(text, "{}{link}\n", table.caption);
-            if table.shown {
-                let _ = writeln!(text, "{}", table.to_markdown());
-            }
-        }
+    text.push('\n');
+    for section in &report.measurements {
+        add_section(&mut text, section, has_files);
     }
     format!("{}\n", text.trim_end())
+}
+
+fn add_section(text: &mut String, section: &Section, has_files: bool) {
+    let _ = writeln!(text, "## {}\n\n{}\n", section.title, section.text.join("\n\n"));
+    for picture in section.pictures.iter().filter(|_| has_files) {
+        let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
+        let _ = writeln!(text, "*{}*\n", picture.caption);
+    }
+    for table in section.tables.iter().filter(|table| table.shown || has_files) {
+        let name = table.name;
+        let link = if has_files { format!(" [csv/{name}.csv](csv/{name}.csv)") } else { String::new() };
+        let _ = writeln!(text, "{}{link}\n", table.caption);
+        if table.shown {
+            let _ = writeln!(text, "{}", table.to_markdown());
+        }
+    }
 }
 
 /// The link target that a title gets.

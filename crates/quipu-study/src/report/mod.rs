@@ -12,14 +12,19 @@ use crate::sweep::{Section, Study};
 /// A file of the report: its path in the report's folder, and its content.
 pub type File = (String, String);
 
+const TITLE: &str = "CRDT, compare-and-swap, lock, leader or quorum?";
+
+/// The heading between the conclusions and their evidence.
+const MEASUREMENTS: &str = "The measurements";
+
 /// The report of a study, as files.
 pub fn files(study: &Study, quick: bool) -> Vec<File> {
-    let sections = with_conclusions(study);
+    let report = Report::of(study, quick);
     let mut files = vec![
-        ("index.html".to_owned(), html::page(&sections, study, quick)),
-        ("README.md".to_owned(), markdown::page(&sections, study, quick, true)),
+        ("index.html".to_owned(), html::page(&report)),
+        ("README.md".to_owned(), markdown::page(&report, true)),
     ];
-    for section in &sections {
+    for section in report.conclusions.iter().chain(&report.measurements) {
         for table in &section.tables {
             files.push((format!("csv/{}.csv", table.name), table.to_csv()));
         }
@@ -32,24 +37,31 @@ pub fn files(study: &Study, quick: bool) -> Vec<File> {
 
 /// The report as Markdown text that refers to no files.
 pub fn text(study: &Study, quick: bool) -> String {
-    markdown::page(&with_conclusions(study), study, quick, false)
+    markdown::page(&Report::of(study, quick), false)
 }
 
-/// Conclusions first, evidence after.
-fn with_conclusions(study: &Study) -> Vec<Section> {
-    if study.interrupted {
-        // The conclusions need figures of all sections.
-        return study.sections.clone();
+/// The content of the report, in its order.
+struct Report {
+    /// The answer first. Empty after an interruption, because they need the figures of all sections.
+    conclusions: Vec<Section>,
+    /// Paragraphs on how the measurements were made.
+    method: Vec<String>,
+    measurements: Vec<Section>,
+}
+
+impl Report {
+    fn of(study: &Study, quick: bool) -> Self {
+        let (mut conclusions, mut measurements) = (Vec::new(), study.sections.clone());
+        if !study.interrupted {
+            conclusions =
+                vec![verdicts::answer(study), verdicts::decisions(study), verdicts::where_crdts_lose(study)];
+            measurements.push(laws::section(&study.checks));
+        }
+        Self { conclusions, method: method(study, quick), measurements }
     }
-    let mut sections = vec![verdicts::decisions(study), verdicts::where_crdts_lose(study)];
-    sections.extend(study.sections.iter().cloned());
-    sections.push(laws::section(&study.checks));
-    sections
 }
 
-const TITLE: &str = "CRDT, optimistic, lock, leader, quorum: the same counter, measured";
-
-fn introduction(study: &Study, quick: bool) -> Vec<String> {
+fn method(study: &Study, quick: bool) -> Vec<String> {
     let scope = match (study.interrupted, quick) {
         (true, _) => {
             "The study was interrupted. The report contains only the completed sections, without conclusions."

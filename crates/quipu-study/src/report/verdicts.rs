@@ -1,20 +1,43 @@
 //! The conclusions: the best mechanism for each invariant, and the cases in which replicated types are worse. Each
 //! claim takes its numbers from the tables.
 
+use crate::mechanism::Mechanism;
 use crate::sweep::{Section, Study};
-use crate::table::Table;
+use crate::table::{Cell, Table};
 
-/// Finds a table's first row with these texts in these columns, and returns one of its cells.
+/// Finds a table's first row with these texts in these columns, and returns the number in one of its cells.
+fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Option<f64> {
+    let table =
+        study.sections.iter().flat_map(|section| &section.tables).find(|other| other.name == table)?;
+    let place = |name: &str| table.columns.iter().position(|other| *other == name);
+    let wanted = of.iter().map(|(name, text)| Some((place(name)?, *text))).collect::<Option<Vec<_>>>()?;
+    let fits = |row: &&Vec<Cell>| wanted.iter().all(|(at, text)| row[*at].text() == *text);
+    table.rows.iter().find(fits)?[place(column)?].text().parse().ok()
+}
+
+/// Like [`number`], as text for a sentence.
 fn figure(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> String {
-    let found = || {
-        let table =
-            study.sections.iter().flat_map(|section| &section.tables).find(|other| other.name == table)?;
-        let place = |name: &str| table.columns.iter().position(|other| *other == name);
-        let wanted = of.iter().map(|(name, text)| Some((place(name)?, *text))).collect::<Option<Vec<_>>>()?;
-        let fits = |row: &&Vec<crate::table::Cell>| wanted.iter().all(|(at, text)| row[*at].text() == *text);
-        Some(table.rows.iter().find(fits)?[place(column)?].text())
-    };
-    found().unwrap_or_else(|| "not measured".to_owned())
+    readable(number(study, table, of, column))
+}
+
+/// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below.
+fn readable(number: Option<f64>) -> String {
+    let Some(number) = number else { return "not measured".to_owned() };
+    if number < 10.0 {
+        let decimals = if number < 0.1 {
+            3
+        } else if number < 1.0 {
+            2
+        } else {
+            1
+        };
+        return format!("{number:.decimals$}").trim_end_matches('0').trim_end_matches('.').to_owned();
+    }
+    let mut digits = format!("{number:.0}");
+    for place in (1..digits.len()).rev().skip(2).step_by(3) {
+        digits.insert(place, ',');
+    }
+    digits
 }
 
 /// The figures that support a decision.
@@ -24,26 +47,34 @@ impl Evidence<'_> {
     /// The median latency of adds at a round trip of 80 ms.
     fn p50(&self, mechanism: &str) -> String {
         let row = [("mechanism", mechanism), ("round trip ms", "80.0")];
-        figure(self.0, "latency-by-round-trip", &row, "p50 ms")
+        figure(self.0, "latency-by-round-trip", &row, "p50 ms") + " ms"
+    }
+
+    /// The adds per second of 16 users on one counter.
+    fn hot_key(&self, mechanism: &str) -> String {
+        figure(self.0, "goodput-hot-key", &[("mechanism", mechanism), ("users", "16")], "goodput /s")
     }
 
     fn stock(&self, mechanism: &str, column: &str) -> String {
         figure(self.0, "stock", &[("mechanism", mechanism), ("partition", "yes"), ("demand", "even")], column)
     }
 
+    /// The frequency of an anomaly, in percent of all operations.
     fn anomaly(&self, mechanism: &str, users: &str, column: &str) -> String {
-        figure(self.0, "anomalies", &[("mechanism", mechanism), ("users", users)], column)
+        let per_million = number(self.0, "anomalies", &[("mechanism", mechanism), ("users", users)], column);
+        readable(per_million.map(|count| count / 1e4)) + "%"
     }
 
     /// The share of adds that is served on the side that is cut off.
     fn cut(&self, mechanism: &str) -> String {
         let row = [("mechanism", mechanism), ("cut off from the home", "2 of 5")];
-        figure(self.0, "partition", &row, "other side %")
+        figure(self.0, "partition", &row, "other side %") + "%"
     }
 
     fn counting(&self) -> String {
         format!(
-            "0 lost; p50 {} ms at 80 ms round trip (leader: {}); {} % of adds served on the side that is cut off (leader: {})",
+            "An add takes {} at a round trip of 80 ms, and {} at a leader. Nodes that are cut off serve {} of their \
+             adds, and {} with a leader.",
             self.p50("crdt-delta"),
             self.p50("leader"),
             self.cut("crdt-delta"),
@@ -53,7 +84,8 @@ impl Evidence<'_> {
 
     fn sessions(&self) -> String {
         format!(
-            "per million: {} own adds unseen, {} reads back if users stay; {} and {} if they roam",
+            "With sticky sessions, {} of operations miss the user's own add, and {} go back in time. If users \
+             switch nodes, {} and {} do.",
             self.anomaly("crdt-delta", "stay", "own add not seen"),
             self.anomaly("crdt-delta", "stay", "reads that go back"),
             self.anomaly("crdt-delta", "roam", "own add not seen"),
@@ -63,18 +95,18 @@ impl Evidence<'_> {
 
     fn bounds(&self) -> String {
         format!(
-            "in a partition {} oversold, {} sold, {} left; a CRDT that is checked first: {} oversold",
-            self.stock("escrow", "oversold"),
+            "In a partition, escrow sells {} of 200 units and oversells {}. A plain CRDT that checks before each \
+             sale oversells {}.",
             self.stock("escrow", "sold"),
-            self.stock("escrow", "left"),
+            self.stock("escrow", "oversold"),
             self.stock("crdt-delta", "oversold")
         )
     }
 
     fn winners(&self) -> String {
         format!(
-            "no merge can undo two winners: `quipu compare advise --invariant exactly-one-winner` finds the shortest case; \
-             p50 {} and {} ms at 80 ms",
+            "No merge can undo two winners; `quipu compare advise --invariant exactly-one-winner` shows the shortest \
+             case. A leader takes {}, and a quorum {}.",
             self.p50("leader"),
             self.p50("quorum")
         )
@@ -82,7 +114,7 @@ impl Evidence<'_> {
 
     fn freshness(&self) -> String {
         format!(
-            "stale reads per million with roaming users: leader {}, quorum {}, CRDT {}",
+            "Stale reads are {} of all operations with a leader, {} with a quorum, and {} with a CRDT.",
             self.anomaly("leader", "roam", "stale reads"),
             self.anomaly("quorum", "roam", "stale reads"),
             self.anomaly("crdt-delta", "roam", "stale reads")
@@ -90,30 +122,58 @@ impl Evidence<'_> {
     }
 }
 
+/// The result in one paragraph and one table.
+pub(super) fn answer(study: &Study) -> Section {
+    let evidence = Evidence(study);
+    let mut table = Table::new(
+        "summary",
+        "Five nodes in a simulation. Latency: the median add, at a round trip of 80 ms. Hot key: 16 users on one \
+         counter, at 10 ms. Served when cut off: adds on the minority side of a partition. Stale reads: of all \
+         operations. Oversold: units beyond a stock of 200, in a partition.",
+        &["mechanism", "latency", "hot key, adds/s", "served when cut off", "stale reads", "oversold"],
+    );
+    for mechanism in Mechanism::DRAWN {
+        let name = mechanism.name();
+        table.row(vec![
+            mechanism.title().into(),
+            evidence.p50(name).into(),
+            evidence.hot_key(name).into(),
+            evidence.cut(name).into(),
+            evidence.anomaly(name, "stay", "stale reads").into(),
+            evidence.stock(name, "oversold").into(),
+        ]);
+    }
+    let text = "**Use a CRDT if reads may be stale:** it answers locally, even in a partition. **Add escrow** if a \
+                value must not go below zero. **Use a leader or a quorum** for fresh reads or a single winner. \
+                Compare-and-swap and locks are the slowest on a hot key; use them only if the client must compute \
+                the new value.";
+    Section {
+        id: "answer",
+        title: "The answer",
+        text: vec![text.into()],
+        pictures: Vec::new(),
+        tables: vec![table],
+    }
+}
+
 pub(super) fn decisions(study: &Study) -> Section {
     let mut table = Table::new(
         "decisions",
-        "From the invariant to the cheapest mechanism that keeps it.",
+        "The cheapest mechanism that keeps each invariant.",
         &["invariant", "mechanism", "evidence"],
     );
     let evidence = Evidence(study);
     let locking =
-        "the crossover map; a lock without a fence loses acknowledged adds if a holder is paused".to_owned();
+        "Without contention, compare-and-swap costs the same and needs no lease. A lock without a fencing \
+                   token loses acknowledged adds if its holder is paused."
+            .to_owned();
     let rows = [
-        ("none: nothing counted is lost", "CRDT, deltas", evidence.counting()),
-        ("read-your-writes, monotonic reads", "CRDT, each user always at the same node", evidence.sessions()),
-        ("non-negative (stock, balance)", "escrow", evidence.bounds()),
-        (
-            "uniqueness, exactly one winner",
-            "atomic at a leader; quorum if the leader may die",
-            evidence.winners(),
-        ),
-        ("fresh reads everywhere (linearizable)", "atomic at a leader, or quorum", evidence.freshness()),
-        (
-            "the value must be fetched to compute with",
-            "fenced lock; without contention, optimistic costs the same and needs no lease",
-            locking,
-        ),
+        ("No add is lost", "CRDT with deltas", evidence.counting()),
+        ("Read-your-writes, monotonic reads", "CRDT with sticky sessions", evidence.sessions()),
+        ("Never negative (stock, balance)", "CRDT with escrow", evidence.bounds()),
+        ("Uniqueness, exactly one winner", "Leader; quorum if the leader may fail", evidence.winners()),
+        ("Fresh reads everywhere (linearizable)", "Leader or quorum", evidence.freshness()),
+        ("The client computes the new value", "Lock with a fencing token", locking),
     ];
     for (invariant, mechanism, evidence) in rows {
         table.row(vec![invariant.into(), mechanism.into(), evidence.into()]);
@@ -121,10 +181,7 @@ pub(super) fn decisions(study: &Study) -> Section {
     Section {
         id: "decisions",
         title: "From invariant to mechanism",
-        text: vec![
-            "Choose by the invariant, then by the cost. Each row's evidence is a measurement in this report."
-                .into(),
-        ],
+        text: vec!["Choose by the invariant first, and then by the cost.".into()],
         pictures: Vec::new(),
         tables: vec![table],
     }
@@ -149,22 +206,22 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
         title: "Where CRDTs lose",
         text: vec![
             format!(
-                "Invariants over more than one replica. If both sides of a partition see the last unit, both sell \
+                "**Invariants that span replicas.** If both sides of a partition see the last unit, both sell \
                  it: {} of 200 units were oversold in a partition of ten seconds. Escrow solves this for a bound on \
                  a sum, and for no other invariant. It also refuses requests while there is stock, because other \
-                 nodes hold the rights: {} if demand is even, and {} if all demand is at one node.",
+                 nodes hold the rights: {} requests if demand is even, and {} if all demand is at one node.",
                 of("stock", &[("mechanism", "crdt-delta"), ("partition", "yes"), ("demand", "even")], "oversold"),
                 sold("even"),
                 sold("at one node")
             ),
             format!(
-                "Freshness. Per million operations, {} reads are stale with deltas, {} with full states every 100 ms, \
+                "**Freshness.** Per million operations, {} reads are stale with deltas, {} with full states every 100 ms, \
                  and none with a leader. Reading the newest value requires a request to the leader.",
                 of("anomalies", &[("mechanism", "crdt-delta"), ("users", "stay")], "stale reads"),
                 of("anomalies", &[("mechanism", "crdt-full"), ("users", "stay")], "stale reads")
             ),
             format!(
-                "Network traffic at low rates, or with full states. With five replicas and 16 adds a second, an add \
+                "**Network traffic at low rates, or with full states.** With five replicas and 16 adds a second, an add \
                  costs {} bytes with deltas, {} with full states and {} at a leader. At 320 adds a second, it costs \
                  {}, {} and {}.",
                 bytes("crdt-delta", "16"),
@@ -175,12 +232,12 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
                 bytes("leader", "320")
             ),
             format!(
-                "Space. A number takes 8 bytes. A PN-Counter of five replicas takes {}, and {} after each replica \
+                "**Space.** A number takes 8 bytes. A PN-Counter of five replicas takes {}, and {} after each replica \
                  has had 200 incarnations. It never shrinks, because removing slots requires agreement.",
                 identities("1"),
                 identities("200")
             ),
-            "Operations that do not commute. Addition does; computing interest from a value that was read, or \
+            "**Operations that do not commute.** Addition commutes; computing interest from a value that was read, or \
              assigning the next free number, does not."
                 .to_owned(),
         ],

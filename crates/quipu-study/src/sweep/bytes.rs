@@ -61,7 +61,7 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
         }
     }
     let axes = Axes {
-        title: "Bytes between nodes per add, 320 adds a second, 64 counters",
+        title: "Network bytes per add: 320 adds a second, 64 counters",
         x: "replicas",
         y: "bytes per add",
         log_y: true,

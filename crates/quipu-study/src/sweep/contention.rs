@@ -111,7 +111,7 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
              between, and a lock makes others wait. On the hottest counter, both are limited to one add per round \
              trip and computing time, for any number of users."
                 .into(),
-            "Solid lines are measurements, dashed lines are the predictions of the laws.".into(),
+            "Lines are measurements, and rings are the predictions of the cost laws.".into(),
             policy_text,
         ],
         pictures,
@@ -121,7 +121,7 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
 
 fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
     let axes = Axes {
-        title: "Goodput against contention: 64 users, 64 counters, 10 ms round trip",
+        title: "Goodput by skew: 64 users, 64 counters, 10 ms round trip",
         x: "Zipf exponent of the choice of counter",
         y: "adds per second",
         log_y: true,
@@ -131,7 +131,8 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
         Axes { title: "Goodput of one counter, 10 ms round trip", x: "users", log_x: true, ..axes.clone() };
     let of_zipf = "Goodput of all mechanisms against the skew of the choice of counter: constant for those that send \
                    the operation, decreasing for those that fetch the value.";
-    let of_hot = "Goodput of one counter against the number of users: optimistic and lock are limited to one add per round trip.";
+    let of_hot = "Goodput of one counter against the number of users: optimistic and lock are limited to one \
+                  add per round trip. Rings are the predictions of the cost laws.";
     vec![
         lines("goodput-zipf", of_zipf, &axes, zipf_lines),
         lines("goodput-hot-key", of_hot, &hot_axes, hot_lines),
@@ -207,7 +208,7 @@ fn winner(optimistic: f64, lock: f64) -> (String, usize) {
     let ratio = optimistic.max(lock) / optimistic.min(lock).max(1e-9);
     let (word, winner) =
         if optimistic >= lock { ("CAS", Mechanism::Optimistic) } else { ("lock", Mechanism::LockFenced) };
-    (format!("{word} x {ratio:.2}"), colour(winner))
+    (format!("{word} ×{ratio:.2}"), colour(winner))
 }
 
 pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {

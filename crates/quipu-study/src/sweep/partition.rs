@@ -132,7 +132,7 @@ fn picture(pictured: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Pictur
         Line::new(mechanism.title(), colour(*mechanism), points.collect())
     });
     let axes = Axes {
-        title: "Accepted share while three of five nodes are cut off from the home",
+        title: "Availability with three of five nodes cut off from the home",
         x: "time at which the add began (s)",
         y: "adds done (%)",
         marked: Some((CUT as f64, HEALED as f64, "partition")),

@@ -89,7 +89,7 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
     let drawn = names.iter().zip([1, 3, 6]).zip(churn);
     let drawn: Vec<Line> = drawn.map(|((name, colour), points)| Line::new(*name, colour, points)).collect();
     let axes = Axes {
-        title: "Size of one counter against identities that ever changed it",
+        title: "Size of one counter, by the identities that have changed it",
         x: "identities (five replicas, 1 to 200 incarnations each)",
         y: "bytes",
         log_x: true,

@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use quipu_study::plot::{Axes, Line, lines};
 use quipu_study::report::{files, text};
 use quipu_study::sweep::run_all;
 use quipu_study::table::{Cell, Table};
@@ -14,6 +15,8 @@ fn the_report_is_complete_and_without_scripts_or_links_to_elsewhere() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compare");
     let html = fs::read_to_string(folder.join("index.html")).unwrap();
     assert!(!html.contains("<script") && !html.contains("src=\"http") && !html.contains("NaN"));
+    assert!(!html.contains('`') && !html.contains("**") && !html.contains(">-0.0<"));
+    assert!(html.find("id=\"answer\"").unwrap() < html.find("<h2>").unwrap(), "the answer comes first");
     let markdown = fs::read_to_string(folder.join("README.md")).unwrap();
     assert!(!markdown.contains("NaN") && !markdown.contains("not measured"), "{markdown}");
     assert!(!markdown.contains("not explained"), "every error of a law has a reason: {markdown}");
@@ -38,8 +41,18 @@ fn an_interrupted_study_reports_the_sections_that_were_finished() {
 #[test]
 fn cells_with_commas_are_quoted_and_html_is_escaped() {
     let mut table = Table::new("t", "", &["a", "b"]);
-    table.row(vec!["x, \"y\" <z>".into(), Cell::Number(-0.0, 1)]);
+    table.row(vec!["x, \"y\" <z>".into(), Cell::Number(-0.04, 1)]);
     assert_eq!(table.to_csv(), "a,b\n\"x, \"\"y\"\" <z>\",0.0\n");
     assert!(table.to_html().contains("x, &quot;y&quot; &lt;z&gt;"), "{}", table.to_html());
     assert!(table.to_markdown().contains("| --- | ---: |"), "{}", table.to_markdown());
+}
+
+#[test]
+fn no_curve_hides_another() {
+    let line = |name, end| Line::new(name, 0, vec![(0.0, 100.0), (1.0, end)]);
+    let svg = lines("t", "", &Axes::default(), &[line("a", 100.0), line("b", 100.0), line("c", 0.0)]).svg;
+    assert!(svg.contains(">a = b<"), "equal curves are drawn as one: {svg}");
+    let starts: Vec<_> =
+        svg.split("class='line c0' d='").skip(1).map(|path| path.split('L').next()).collect();
+    assert!(starts.len() == 2 && starts[0] != starts[1], "{starts:?}");
 }
