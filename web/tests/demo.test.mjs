@@ -56,6 +56,7 @@ test("sites that are cut off from each other count, and agree when the links are
   await page.goto(address);
   await press(page, "Cut Tokyo off");
   await page.getByRole("status").getByText("Tokyo is cut off").waitFor();
+  assert.deepEqual((await page.locator(".link b").allTextContents()).sort(), ["Cut", "Cut", "Up"], "a label gives the state of its link");
   for (const site of ["Paris", "Paris", "Paris", "Tokyo", "Tokyo"]) await press(page, `Like in ${site}`);
   await shows(page, [3, 2, 3]);
   // A command of the page does the same in a terminal.

@@ -254,11 +254,14 @@ const links = LINKS.map((link) => {
   const [one, other] = link.map((site) => NAMES[site]);
   const line = document.createElementNS("http://www.w3.org/2000/svg", "path");
   lines.append(line);
-  const button = h("button", { type: "button", class: "link", click: () => { if (state) void setCut(link, !isCut(state, link)); } });
+  // A label on a link reads as its state, so the state comes first and the action second.
+  const [status, action] = [h("b", {}), h("small", {})];
+  const toggle = () => { if (state) void setCut(link, !isCut(state, link)); };
+  const button = h("button", { type: "button", class: "link", click: toggle }, status, action);
   button.style.left = `${(100 * (link[0] + link[1] + 1)) / 6}%`;
   button.classList.toggle("far", link[1] - link[0] > 1);
   map.append(button);
-  return { link, line, button, one, other };
+  return { link, line, button, status, action, one, other };
 });
 
 /** The way of a link, in pixels of the map.
@@ -276,13 +279,14 @@ new ResizeObserver(() => {
 
 /** @param {State} state */
 function showMap(state) {
-  for (const { link, line, button, one, other } of links) {
+  for (const { link, line, button, status, action, one, other } of links) {
     const cut = isCut(state, link);
     const isOff = link.some((site) => state.sites[site].phase === "stopped");
     line.classList.toggle("cut", cut);
     line.classList.toggle("off", isOff);
     button.classList.toggle("cut", cut);
-    write(button, cut ? "Heal" : "Cut");
+    write(status, cut ? "Cut" : isOff ? "Down" : "Up");
+    write(action, cut ? "click to heal" : "click to cut");
     button.setAttribute("aria-label", `${cut ? "Heal" : "Cut"} the link between ${one} and ${other}`);
   }
   nodes.forEach(({ node, note }, site) => {
