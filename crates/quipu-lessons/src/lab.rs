@@ -1,5 +1,7 @@
 //! The laboratory: rates over seeds, shortest failing runs, and the same schedule with another node.
 
+pub(crate) mod culprit;
+mod probe;
 pub(crate) mod trim;
 
 use std::fmt;

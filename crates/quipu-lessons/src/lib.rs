@@ -21,6 +21,7 @@
 //! - `lesson.rs`: [`Lesson`], [`LESSONS`], [`find`]. `lessons/`: one file per lesson.
 //! - `lab.rs`, `specimen.rs`: [`Lab`] and [`Specimen`]: rates over seeds, shortest failing runs, the same schedule with
 //!   another node.
+//! - `lab/culprit.rs`, `lab/probe.rs`: [`mark_culprit`] finds the step at which a run goes wrong.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
 //! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip. `skeleton.rs`: the start of an exercise.
 //!
@@ -41,7 +42,8 @@ mod specimen;
 mod toys;
 
 pub use figures::{Rate, Table};
-pub use lab::trim::trim;
+pub use lab::culprit::{Reading, mark_culprit};
+pub use lab::trim::{shorten, trim};
 pub use lab::{Lab, LessonError, Watch};
 pub use lesson::{LESSONS, Lesson, Part, find};
 pub use report::{Block, Claim, Exercise, Question, Report, Story};

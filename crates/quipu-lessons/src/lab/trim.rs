@@ -2,13 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_harness::check::Checked;
 use quipu_harness::history::Run;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+
+/// The largest number of messages in a story that still includes repeated ones.
+const MESSAGES_MAX: usize = 40;
 
 /// Removes the messages between nodes that were sent before the first request. With `repeats`, also removes messages
 /// that repeat the same node's last message to the same receiver, if that one arrived. Returns the number of removed
 /// messages.
 pub fn trim(run: &mut Run, repeats: bool) -> usize {
+    remove(run, repeats, None)
+}
+
+/// Trims a run for a story: always the messages before the first request, and repeated ones if the run is long. The
+/// message of the first cause stays.
+pub fn shorten(run: &mut Run, checked: &Checked) {
+    let keep = checked.causes.first().and_then(|cause| cause.message);
+    remove(run, false, keep);
+    if run.trace.len() > 2 * MESSAGES_MAX {
+        remove(run, true, keep);
+    }
+}
+
+fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
     let first = run.history.first().map_or(run.began, |operation| operation.invoked);
     let mut out: BTreeSet<u64> = BTreeSet::new();
     let mut told: BTreeMap<(Endpoint, Endpoint), String> = BTreeMap::new();
@@ -17,7 +35,7 @@ pub fn trim(run: &mut Run, repeats: bool) -> usize {
         match event.kind {
             TraceKind::Sent => {
                 let again = repeats && told.get(&way) == Some(&event.label);
-                if event.at < first || again {
+                if (event.at < first || again) && keep != Some(event.id) {
                     out.insert(event.id);
                 }
             }
