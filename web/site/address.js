@@ -57,7 +57,7 @@ export async function unpack(text) {
     const bytes = await through(Uint8Array.from(packed, (letter) => letter.charCodeAt(0)), new DecompressionStream("deflate-raw"));
     return checked(JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes)));
   } catch (error) {
-    throw new Error("This link is damaged, so the code in it cannot be shown. Copy the whole link again.", { cause: error });
+    throw new Error("This link is damaged, so its code cannot be shown. Copy the whole link again.", { cause: error });
   }
 }
 

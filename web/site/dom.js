@@ -100,7 +100,7 @@ export async function copyText(button, text) {
     button.textContent = "Copied";
   } catch {
     // Some browsers refuse this to pages from a file. The text stands beside the button.
-    button.textContent = "Please copy it by hand";
+    button.textContent = "Please copy it manually";
   }
   setTimeout(() => { button.textContent = words; }, 2000);
 }

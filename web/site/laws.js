@@ -23,15 +23,15 @@ const VALUES = [0, 1, 2, 3, 4, 5, 6, 7];
 const ARGUMENTS = [
   {
     law: "commutative", means: "Messages may overtake each other.",
-    steps: ["The maximum of two numbers is the larger one.", "Which one is larger does not depend on which one is named first.", "So both sides are the same number."],
+    steps: ["The maximum of two numbers is the larger one.", "Which one is larger does not depend on their order.", "So both sides are the same number."],
   },
   {
-    law: "associative", means: "Nodes may pass on what they have merged.",
-    steps: ["The left side is one of the three numbers, and none of them is larger than it.", "The same is true of the right side.", "Three numbers have only one largest value, so both sides are equal."],
+    law: "associative", means: "Nodes may forward what they have merged.",
+    steps: ["The left side is one of the three numbers, and none of the others is larger.", "The same is true of the right side.", "Three numbers have only one largest value, so both sides are equal."],
   },
   {
     law: "idempotent", means: "Messages may arrive twice.",
-    steps: ["The larger one of a and a is a.", "So a state that arrives again changes nothing."],
+    steps: ["The maximum of a and a is a.", "So a state that arrives again changes nothing."],
   },
 ];
 
@@ -46,5 +46,5 @@ export function lawsArgued() {
         return h("li", { class: broken ? "bad" : "good" }, h("b", {}, words),
           broken ? [` breaks it with ${givenValues(broken)}`, equation(broken)] : ` obeys it in all ${VALUES.length ** LAWS[law].count} cases`);
       })))),
-    h("p", {}, "Together, the laws make the result depend only on which states have arrived, and not on the order, the way or the number of their messages. One thing more is needed: an add may only raise its entry. Then no later merge takes it back."));
+    h("p", {}, "Together, the laws make the result depend only on which states have arrived, not on their order, their route or how often they arrived. One more condition is needed: an add may only increase its entry, so that no later merge can undo it."));
 }

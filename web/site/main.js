@@ -16,7 +16,7 @@ import { taskPage } from "./pages/task.js";
 import { terms } from "./pages/terms.js";
 import { isSolved } from "./progress.js";
 import { forbidNetwork } from "./shield.js";
-import { PARTS, ofPart } from "./tasks.js";
+import { PARTS, find, ofPart } from "./tasks.js";
 import { closeTerm, forgetTerms } from "./terms.js";
 
 /** @typedef {import("./types.d.ts").Shared} Shared */
@@ -37,10 +37,10 @@ const sign = h("span", { class: "sign" });
 const main = h("main", { id: "main", tabindex: "-1" });
 const links = Object.entries(PAGES).map(([path, [title]]) => h("a", { href: `#/${path}` }, title));
 document.body.prepend(
-  h("a", { class: "skip", href: "#main", onclick: (/** @type {Event} */ event) => { event.preventDefault(); main.focus(); } }, "Skip to the content"),
+  h("a", { class: "skip", href: "#main", onclick: (/** @type {Event} */ event) => { event.preventDefault(); main.focus(); } }, "Skip to content"),
   h("header", { class: "site" }, h("a", { class: "brand", href: "#/" }, sign, "Quipu"), h("nav", { "aria-label": "Pages" }, links)),
   main,
-  h("footer", {}, "Every figure on these pages comes from a run in your browser. In the terminal, ", h("code", {}, "quipu learn"), " goes through the same course with more runs."));
+  h("footer", {}, "Every figure on these pages comes from a run in your browser. In the terminal, ", h("code", {}, "quipu learn"), " covers the same topics with more runs."));
 
 /** Draws the progress as a quipu: a cord for each part, and a knot for each solved task. */
 function drawProgress() {
@@ -80,8 +80,11 @@ async function show() {
     }
     if (own !== turn) return;
   }
+  // A former name of a task is replaced in the address.
+  const slug = path[0] === "task" && find(path[1])?.slug;
+  if (slug && slug !== path[1]) history.replaceState(null, "", `#/task/${slug}${run ? `?run=${run}` : ""}`);
   document.body.classList.toggle("alone", path[0] === "figure");
-  main.replaceChildren(content(path, shared) ?? h("div", {}, h("h1", {}, "There is no such page"), h("a", { href: "#/" }, "To the course")));
+  main.replaceChildren(content(path, shared) ?? h("div", {}, h("h1", {}, "Page not found"), h("a", { href: "#/" }, "Back to the course")));
   if (problem) main.prepend(problem);
   for (const link of links) {
     const isHere = link.hash === `#/${path[0]}` || (!(path[0] in PAGES) && link.hash === "#/");

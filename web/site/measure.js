@@ -25,11 +25,11 @@ const median = (/** @type {Measured} */ { results }) => number(results["latency-
 const BASIC = [
   { title: "Failed tests", value: failed },
   { title: "Messages per operation", value: ({ results }) => number(results.net?.servers?.["msgs-per-op"]) },
-  { title: "Time of an add", value: median },
+  { title: "Add latency", value: median },
 ];
 export const ALL = [
   ...BASIC,
-  { title: "Time of an add, servers 100 ms apart", change: { latency: 100, rate: 20 }, value: median },
+  { title: "Add latency, servers 100 ms apart", change: { latency: 100, rate: 20 }, value: median },
   { title: "Failed tests with decrements", change: { workload: "pn-counter" }, value: failed },
 ];
 
@@ -43,7 +43,7 @@ export function measurements(nodes, options) {
   const element = table(["", ...BASIC.map(({ title }) => title)], subjects.map(({ title }, row) => [title, ...cells[row]]), "Measured");
   whenSeen(element, start);
   return h("section", { class: "measured", "aria-label": "Measured" }, h("h2", {}, "Measured"),
-    h("p", {}, "The same test for each approach, run on this page now."), element);
+    h("p", {}, "The same test for each approach, run just now in your browser."), element);
 }
 
 /**

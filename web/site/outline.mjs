@@ -7,32 +7,32 @@
 export const PARTS = [
   {
     id: "store", title: "A counter in a shared store",
-    about: "Several servers change one number. Some changes disappear, and no client is told.",
+    about: "Several servers update one number. Some updates disappear, and no client finds out.",
     items: ["lost-update", "stale-reads", "compare-and-swap", "fences", "chain", "key-per-node"],
   },
   {
     id: "replicas", title: "A counter without a store",
-    about: "The G-Counter and the PN-Counter. They work through partitions, and lose nothing.",
-    items: ["one-per-node", "heavy-load", "implement", "three-laws", "pn-counter", "gossip", "retries", "fixed-point", "official"],
+    about: "The G-Counter and the PN-Counter keep working during partitions, and lose nothing.",
+    items: ["one-per-node", "heavy-load", "implement", "three-laws", "pn-counter", "gossip", "retries", "official"],
   },
   {
     id: "types", title: "Sets, registers, text and carts",
-    about: "Data that many people change at once, also while they are offline.",
+    about: "The OR-Set, the MV-Register and RGA: data that many people edit at once, even offline.",
     items: ["or-set", "mv-register", "text", "cart", "amnesia"],
   },
   {
-    id: "applications", title: "Requirements of applications",
-    about: "Show users their own likes, count viewers, and never sell what is gone.",
+    id: "applications", title: "Application requirements",
+    about: "Show users their own likes, count viewers, and never oversell.",
     items: ["read-your-writes", "unique-viewers", "total-views", "stock", "locks"],
   },
   {
     id: "consistency", title: "Registers, transactions and logs",
-    about: "The promises of databases, and runs in which they are broken.",
+    about: "What databases guarantee, and runs that violate those guarantees.",
     items: ["linearizability", "transactions", "logs"],
   },
   {
     id: "mistakes", title: "Common mistakes",
-    about: "Five broken counters that pass a first look. Watch each one fail, and repair it.",
+    about: "Five broken counters that look fine at first glance. Watch each one fail, then fix it.",
     items: ["local-reads", "shared-integer", "tick-only", "half-merged", "floats"],
   },
 ];

@@ -74,10 +74,10 @@ export function imported(text) {
     // A file without the parts of `Kept` is something else.
     other = Object(JSON.parse(text));
   } catch {
-    throw new Error("This file holds no progress of this course: it is not JSON.");
+    throw new Error("This is not a progress file: it is not JSON.");
   }
   const isGood = (/** @type {any} */ part, /** @type {string} */ kind) => typeof part === "object" && part && Object.values(part).every((value) => typeof value === kind);
-  if (!isGood(other.solved, "boolean") || !isGood(other.code, "string")) throw new Error("This file holds no progress of this course.");
+  if (!isGood(other.solved, "boolean") || !isGood(other.code, "string")) throw new Error("This is not a progress file from this course.");
   const solved = Object.fromEntries(Object.entries(other.solved).filter(([, isSolved]) => isSolved));
   const different = Object.keys(other.code).filter((name) => kept.code[name] !== undefined && kept.code[name] !== other.code[name]);
   save({ solved: { ...kept.solved, ...solved }, code: { ...other.code, ...kept.code } });

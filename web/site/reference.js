@@ -9,21 +9,21 @@ import { h } from "./dom.js";
  */
 const CALLS = [
   [["event.type", "event[\"type\"]"], "The kind of event: `start`, `timer`, a request such as `add`, or the `type` of a peer's message."],
-  ["cx.reply(event, body)", "Answers a request. Returns nothing. Throws if the request was answered before."],
-  ["cx.send(peer, body)", "Sends a message to another node. Returns at once and nothing; the message may be lost. Throws if there is no such node.", /\.send\(/],
-  ["cx.after(ms, name)", "Sets a timer: the node gets an event `timer` with this `name`. Returns nothing.", /\.after\(/],
-  ["await cx.sleep(ms)", "Waits, while the node serves other events.", /\.sleep\(/],
-  ["cx.state", "The memory of this node, drawn in the cluster. It is lost when the node stops."],
-  ["cx.me, cx.peers, cx.nodes", "The names of this node, of the others, and of all.", /\.(me|peers|nodes)\b/],
+  ["cx.reply(event, body)", "Answers a request. Returns nothing. Throws if the request was already answered."],
+  ["cx.send(peer, body)", "Sends a message to another node. Returns immediately; the message may be lost. Throws if there is no such node.", /\.send\(/],
+  ["cx.after(ms, name)", "Sets a timer: the node gets a `timer` event with this `name`. Returns nothing.", /\.after\(/],
+  ["await cx.sleep(ms)", "Waits while the node handles other events.", /\.sleep\(/],
+  ["cx.state", "This node's memory, which the cluster displays. It is lost when the node stops."],
+  ["cx.me, cx.peers, cx.nodes", "The ID of this node, the IDs of the other nodes, and all IDs.", /\.(me|peers|nodes)\b/],
   ["cx.random()", "A random number from 0 up to, but not including, 1. It depends on the seed of the run.", /\.random\(/],
   ["await cx.read(key, default)", "Returns the value in the store `seq-kv`, or the default if there is none. Without a default, it throws `key-does-not-exist`.", /\.read\(/],
   ["await cx.write(key, value)", "Writes a value. Returns nothing.", /\.write\(/],
   [["await cx.cas(key, from, to, { create: true })", "await cx.cas(key, old, new, create=True)"],
-    "Writes the new value if the store still holds the old one. Returns nothing; otherwise it throws `precondition-failed`, and nothing was written. " +
+    "Writes the new value if the store still holds the old one. Otherwise it writes nothing and throws `precondition-failed`. " +
     "Without `create`, it throws `key-does-not-exist` if there is no value yet.", /\.cas\(/],
   ["cx.kv(\"lin-kv\")", "Another store, with the same three calls.", /\.kv\(/],
-  ["error.code", "The kind of a store's error. After `timeout`, the change may have happened. An error that nobody catches ends the request with an error.", /\.(read|write|cas)\(/],
-  ["cx.persist(value)", "Writes to this node's disk. After a stop, `start` has the last value as `recovered`.", /\.persist\(/],
+  ["error.code", "The kind of store error. After `timeout`, the change may or may not have happened. An uncaught error makes the request fail.", /\.(read|write|cas)\(/],
+  ["cx.persist(value)", "Writes to this node's disk. After a restart, the `start` event has the last value in `recovered`.", /\.persist\(/],
 ];
 
 /** @param {string} text */

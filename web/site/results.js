@@ -1,7 +1,7 @@
 // @ts-check
 // The results of one run, and of many.
 
-import { h, inert, svg } from "./dom.js";
+import { h, svg } from "./dom.js";
 import { counted } from "./options.js";
 import { inline } from "./reference.js";
 import { openApart } from "./shield.js";
@@ -50,8 +50,8 @@ function silence(refused = [], replies = ["error"]) {
   const kinds = new Set(refused.map(({ kind }) => kind.replace(" at the end", "")));
   const silent = [...kinds].filter((kind) => !replies.includes(`${kind}_ok`) && !replies.includes("error"));
   if (silent.length === 0) return null;
-  const whom = replies.length === 0 ? ["answers nobody"] : ["never answers ", silent.map((kind, index) => [index > 0 && ", ", h("code", {}, kind)])];
-  return h("p", {}, h("b", {}, "Your node ", whom, "."), " Each request needs a call of ", h("code", {}, "cx.reply"), ".");
+  const whom = replies.length === 0 ? ["never replies"] : ["never answers ", silent.map((kind, index) => [index > 0 && ", ", h("code", {}, kind)])];
+  return h("p", {}, h("b", {}, "Your node ", whom, "."), " Each request needs a call to ", h("code", {}, "cx.reply"), ".");
 }
 
 /** A sentence from a phrase. Names of nodes stay small.
@@ -66,7 +66,7 @@ const sentence = (text) => `${/^n\d/.test(text) ? text[0] : text[0].toUpperCase(
 export function uncaughtErrors(errors = []) {
   if (errors.length === 0) return null;
   return h("div", { class: "uncaught" },
-    h("p", {}, h("b", {}, "Your code does not catch these errors of the store."), " Each one ends its request with an error."),
+    h("p", {}, h("b", {}, "Your code does not catch these store errors."), " Each one makes its request fail."),
     h("ul", {}, errors.slice(0, LISTED).map(({ line, message, count = 1 }) => {
       return h("li", {}, line && h("b", {}, `Line ${line}: `), inline(message), count > 1 && ` (${thousands(count)} times)`);
     })));
@@ -82,9 +82,9 @@ export function refusals(refused = [], required = 0.95) {
   return h("div", { class: "refused" },
     h("p", {}, h("b", {}, "Your nodes do not serve all clients.")),
     h("ul", {}, refused.slice(0, LISTED).map(({ node, kind, asked, served }) => {
-      return h("li", {}, h("code", {}, kind), ` on ${node}: ${thousands(asked - served)} of ${counted(asked, "request")} refused, not answered within a second, or not sent because the client still waited.`);
+      return h("li", {}, h("code", {}, kind), ` on ${node}: ${thousands(asked - served)} of ${counted(asked, "request")} refused, not answered within a second, or not sent because the client was still waiting.`);
     })),
-    h("p", {}, `That counts as a failure: a like that is refused is not counted. Each node must serve ${percent(required)} of the requests of each kind.`));
+    h("p", {}, `That counts as a failure: a refused like is never counted. Each node must serve ${percent(required)} of each kind of request.`));
 }
 
 /** An error that ended the run, with its line.
@@ -176,22 +176,6 @@ export class ManyRuns {
 }
 
 /**
- * The story of the shortest failing run.
- * @param {import("./types.d.ts").Story} shortest
- */
-export function shortestStory({ story }) {
-  return h("section", {}, h("h3", {}, "The shortest failing run"), storyList(story));
-}
-
-/**
- * The picture of the same run.
- * @param {import("./types.d.ts").Story} shortest
- */
-export function shortestPicture({ picture, page }) {
-  return h("section", {}, h("div", { class: "head" }, h("h3", {}, "The same run as a picture"), page && wholeRun(page)), picture && inert(picture, "picture"));
-}
-
-/**
  * @param {boolean} good
  * @param {string} words
  */
@@ -199,39 +183,9 @@ function verdict(good, words) {
   return h("p", { class: `verdict ${good ? "good" : "bad"}`, role: "status" }, words);
 }
 
-/** @typedef {{ at: number, text: string, guilty?: boolean, repeated?: number }} Line */
-
-/** @param {Line[]} story */
-function storyList(story) {
-  return h("ol", { class: "story", tabindex: "0", "aria-label": "Story of the run" }, withoutRepetition(story).map(({ at, text, guilty }) => {
-    const isResult = /^(Result|Cause)\b/.test(text);
-    return h("li", { class: guilty ? "guilty" : isResult ? "outcome" : null },
-      h("span", { class: "at" }, isResult ? "" : `${at.toFixed(0)} ms`),
-      h("span", {}, text, guilty && h("strong", {}, " ← here it goes wrong")));
-  }));
-}
-
-/** Combines messages between nodes that say the same as earlier ones.
- * @param {Line[]} story
- */
-function withoutRepetition(story) {
-  const said = new Set();
-  /** @type {Line[]} */
-  const lines = [];
-  for (const line of story) {
-    const isRepeated = !line.guilty && line.text.includes(" sends ") && said.has(line.text);
-    said.add(line.text);
-    const last = lines.at(-1);
-    if (!isRepeated) lines.push(line);
-    else if (last?.repeated) last.repeated += 1;
-    else lines.push({ at: line.at, text: "", repeated: 1 });
-  }
-  return lines.map((line) => (line.repeated ? { ...line, text: line.repeated === 1 ? "a message is repeated" : `${line.repeated} messages are repeated` } : line));
-}
-
 /** Opens the page of a run, with its whole diagram, in a new tab.
  * @param {string} page
  */
-function wholeRun(page) {
+export function wholeRun(page) {
   return h("button", { type: "button", class: "quiet", onclick: () => openApart(page, "A run of Quipu") }, "Open the whole run in a new tab");
 }

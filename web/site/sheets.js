@@ -50,9 +50,9 @@ export function shareSheet(path, shared, about, figure) {
       const isServed = location.protocol.startsWith("http");
       place.append(
         isServed ? copied(location.href.replace(/#.*/, "") + hash, "Link") : "",
-        h("p", {}, isServed ? "Without this server, a terminal with Quipu opens it:" : "This page is a file on your computer. Others open the link in a terminal with Quipu:"),
+        h("p", {}, isServed ? "Anyone with Quipu can also open it from a terminal:" : "This page is a file on your computer. Anyone with Quipu can open the link from a terminal:"),
         copied(`quipu learn --open "${hash}"`, "Command"),
-        figure ? h("p", {}, h("a", { href: hash.replace(path, figure) }, "Show it alone, to embed it")) : "");
+        figure ? h("p", {}, h("a", { href: hash.replace(path, figure) }, "Show it on its own, for embedding")) : "");
     });
     return [h("p", {}, about), place];
   });
@@ -76,7 +76,7 @@ export function downloadSheet(task, own) {
       const { file, command: test } = command(task.options, language);
       h("a", { href: URL.createObjectURL(new Blob([engine.download({ language, source })], { type: "text/plain" })), download: file }).click();
       shown.replaceChildren(h("p", {}, `${what} is in `, h("code", {}, file), ". ",
-        language === "rust" ? ["Put it into the folder ", h("code", {}, EXAMPLES), " of a clone of Quipu, and test it there:"] : "Test it in the folder of the file:"),
+        language === "rust" ? ["Put it in the directory ", h("code", {}, EXAMPLES), " in a clone of Quipu, and test it there:"] : "Test it from the same directory:"),
       h("pre", {}, wholeFlags(test)));
     };
     const { language, source } = own();
@@ -85,7 +85,7 @@ export function downloadSheet(task, own) {
       h("p", {}, "Your node, as a program that runs anywhere:"),
       h("div", { class: "choices" }, h("button", { type: "button", onclick: () => save(language, source, "Your node") }, `My code in ${LANGUAGES[language]}`)),
       solutions.length > 0 && [
-        h("p", {}, "The solution of this task, which is not your code:"),
+        h("p", {}, "The reference solution to this task:"),
         h("div", { class: "choices" }, solutions.map(([name, text]) => {
           return h("button", { type: "button", onclick: () => save(name, text, `The solution in ${LANGUAGES[name]}`) }, `Solution in ${LANGUAGES[name]}`);
         })),

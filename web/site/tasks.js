@@ -13,7 +13,9 @@ export { PARTS };
 /** @type {{ tasks: Task[], lessons: Lesson[], first: Task["posters"] }} */
 const all = JSON.parse(document.getElementById("tasks")?.textContent ?? "");
 
-export const find = (/** @type {string} */ name) => all.tasks.find((task) => task.name === name);
+export const find = (/** @type {string} */ name) => all.tasks.find((task) => task.name === name || task.slug === name);
+/** The address of a task. */
+export const taskAddress = (/** @type {string} */ name) => `#/task/${find(name)?.slug ?? name}`;
 
 /**
  * Returns a task that the course has.
@@ -24,7 +26,8 @@ export function known(name) {
   if (!task) throw new Error(`there is no task ${name}`);
   return task;
 }
-export const findLesson = (/** @type {string} */ name) => all.lessons.find((lesson) => lesson.name === name);
+
+export const findLesson = (/** @type {string} */ name) => all.lessons.find((lesson) => lesson.name === (find(name)?.slug ?? name));
 export const ofPart = (/** @type {string} */ part) => all.tasks.filter((task) => task.part === part);
 /** The tasks that go on with a lesson. */
 export const tasksOf = (/** @type {string} */ lesson) => all.tasks.filter(({ lessons }) => lessons?.includes(lesson));
@@ -56,7 +59,7 @@ export function first() {
   const [name, scene] = firstScene(all.tasks);
   const task = { ...known(name), posters: all.first };
   const actors = [actor(task, "start", "One shared number")];
-  if (hasSolutions) actors.push(actor(task, "solution", "One number per node"));
+  if (hasSolutions) actors.push(actor(task, "solution", "G-Counter: one number per node"));
   return { scene, actors };
 }
 

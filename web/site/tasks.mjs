@@ -22,6 +22,12 @@ export function readLessons() {
 }
 
 /**
+ * Returns the name of a task in addresses, which is that of its lesson. Its directory and saved progress keep the former name.
+ * @param {string} name
+ */
+const slugOf = (name) => readFileSync(LESSONS, "utf8").match(new RegExp(`\\("${name}", "([\\w-]+)"\\)`))?.[1] ?? name;
+
+/**
  * Returns all tasks in the order of the course.
  * @returns {import("./types.d.ts").Task[]}
  */
@@ -42,7 +48,7 @@ function readTask(name) {
   const read = (/** @type {string} */ file) => readFileSync(join(folder, file), "utf8");
   const part = PARTS.find(({ items }) => items.includes(name))?.id;
   if (!part) throw new Error(`${name} has no place in site/outline.mjs`);
-  const task = { ...JSON.parse(read("task.json")), name, part, ...sections(name, read("text.md")), start: {}, solution: {} };
+  const task = { ...JSON.parse(read("task.json")), name, slug: slugOf(name), part, ...sections(name, read("text.md")), start: {}, solution: {} };
   for (const file of readdirSync(folder)) {
     const language = LANGUAGES[extname(file)];
     if (language) task[basename(file, extname(file))][language] = read(file);

@@ -40,7 +40,10 @@ export interface Poster {
 
 /** A folder of `web/tasks`. The texts are HTML. */
 export interface Task {
+  /** The directory, and the key of saved progress. Addresses with it keep working. */
   name: string;
+  /** The name in addresses. A task has the name of its lesson. */
+  slug: string;
   part: string;
   title: string;
   problem: string;
@@ -109,9 +112,25 @@ export interface Report {
   replies?: string[];
 }
 
+/** A message in a story. `value` is what its receiver shows afterwards, if that is known. */
+export interface Arrow {
+  from: string;
+  to: string;
+  label: string;
+  lost: boolean;
+  value: string | null;
+}
+
+/** A sentence of a story. `guilty` marks the step at which the run goes wrong. */
+export interface Line {
+  at: number;
+  text: string;
+  guilty: boolean;
+  messages: Arrow[];
+}
+
 export interface Story {
-  story: { at: number; text: string; guilty: boolean }[];
-  picture: string;
+  story: Line[];
   page: string;
 }
 

@@ -8,9 +8,10 @@ import { getEngine } from "./engine.js";
 import { LANGUAGES } from "./options.js";
 import { chooseLanguage, isSolved, keepCode, language, ownCode, solve } from "./progress.js";
 import { reference } from "./reference.js";
-import { ManyRuns, lawResults, problemResult, runResult, shortestPicture, shortestStory } from "./results.js";
+import { ManyRuns, lawResults, problemResult, runResult } from "./results.js";
 import { downloadSheet, shareSheet } from "./sheets.js";
 import { solvedPanel } from "./solved.js";
+import { shortestPicture, shortestStory } from "./story.js";
 import { broughtTo, find, starts } from "./tasks.js";
 
 /**
@@ -38,7 +39,7 @@ export class Workbench {
    */
   constructor(task, shared) {
     this.task = task;
-    this.path = `task/${task.name}`;
+    this.path = `task/${task.slug}`;
     this.seed = shared?.seed ?? task.options.seed ?? 0;
     /** @type {number | undefined} */
     this.shownSeed = shared?.seed;
@@ -61,7 +62,7 @@ export class Workbench {
         h("div", { class: "bars" },
           h("div", { class: "bar" }, this.languages(), this.starts),
           h("div", { class: "bar" }, this.once, this.many,
-            shareSheet(this.path, () => this.shared, "The link holds your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
+            shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
             downloadSheet(task, () => this.program))),
         this.note, this.editor.element),
       this.results, this.evidence);
@@ -81,7 +82,7 @@ export class Workbench {
   /** The results before the first run. */
   welcome() {
     const guide = h("div", { class: "empty" },
-      this.isOwn ? h("p", {}, "Run the node as it is. It fails, and the story of the run shows how. Then repair it.") : h("p", {}, "Run the code of the link to see what it does."),
+      this.isOwn ? h("p", {}, "Run the node as it is. It fails, and the story of the run shows how. Then fix it.") : h("p", {}, "Run the linked code to see what it does."),
       h("h3", {}, "What a node can do"), this.reference());
     return isSolved(this.task.name) && this.isOwn ? h("div", {}, solvedPanel(this.task)) : guide;
   }
@@ -145,7 +146,7 @@ export class Workbench {
     const earlier = broughtTo(this.task.name).find((name) => isSolved(name) && ownCode(name, language()));
     const brought = earlier && ownCode(earlier, language());
     this.starts.replaceChildren(...starts(this.task, language()).map(({ title, source }) => button(title, source)));
-    if (brought) this.starts.append(button(`My code of “${find(earlier)?.title}”`, brought));
+    if (brought) this.starts.append(button(`My code from “${find(earlier)?.title}”`, brought));
   }
 
   async runOnce() {
@@ -155,12 +156,12 @@ export class Workbench {
       const result = await engine.test(program, options);
       this.report(program, options.seed, result.problem?.line ?? result.uncaught?.[0]?.line);
       this.results.replaceChildren(runResult(result));
-      if (result.valid) this.results.append(h("p", {}, "One correct run is not much evidence. Now run many."));
+      if (result.valid) this.results.append(h("p", {}, "One correct run proves little. Now run many."));
       this.reveal();
       if (result.problem) return;
       await this.showLaws(engine, program);
       if (result.valid) return;
-      const search = h("p", { class: "hint" }, "Looking for the shortest run that fails …");
+      const search = h("p", { class: "hint" }, "Looking for the shortest failing run …");
       this.results.append(search);
       const found = await engine.explore(program, options, 1);
       search.remove();
@@ -223,7 +224,7 @@ export class Workbench {
    */
   celebrate(obeysLaws) {
     const missing = !obeysLaws ? "These runs did not need the broken law, but others will. The task is solved when your merge obeys all three."
-      : !this.isOwn && "The code of the link solves this task. It counts as yours once you have written some of it.";
+      : !this.isOwn && "The linked code solves this task. It counts as yours once you have edited it.";
     if (missing) return this.results.append(h("p", {}, missing));
     solve(this.task.name);
     this.results.querySelector(".chart")?.before(solvedPanel(this.task));
@@ -249,7 +250,7 @@ export class Workbench {
     this.isRunning = true;
     this.once.textContent = "Stop";
     this.many.disabled = true;
-    this.results.replaceChildren(h("p", { class: "empty" }, language() === "python" ? "Running … Python needs some seconds to start." : "Running …"));
+    this.results.replaceChildren(h("p", { class: "empty" }, language() === "python" ? "Running … Python takes a few seconds to start." : "Running …"));
     this.evidence.replaceChildren();
     this.reveal();
     try {

@@ -60,7 +60,7 @@ const BROKEN = `function node(event, cx) {
 `;
 
 test("a link shows the same failing run, and keeps the reader's own code", options, async () => {
-  await open(page, "task/one-per-node", "One maximum per node");
+  await open(page, "task/one-per-node", "G-Counter: one count per node");
   await paste(page, BROKEN);
   await run(page, "Run");
   assert.match(await run(page, "Run"), /^Wrong/);
@@ -86,7 +86,7 @@ test("a damaged link says so", options, async () => {
   const link = await page.evaluate(() => location.href);
   await page.goto(`${link.slice(0, -40)}`);
   await page.getByRole("alert").filter({ hasText: "damaged" }).waitFor();
-  await page.locator("h1", { hasText: "One maximum per node" }).waitFor();
+  await page.locator("h1", { hasText: "G-Counter: one count per node" }).waitFor();
 });
 
 test("a sandbox link holds what was done in it", options, async () => {

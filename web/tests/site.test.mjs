@@ -37,8 +37,10 @@ test("the course and `quipu learn` have one order, and one name for each thing",
   const own = items.filter((item) => lessons.some(({ name }) => name === item)).map((item) => lessons.findIndex(({ name }) => name === item));
   assert.deepEqual(own, [...own].sort((a, b) => a - b), "the order of the lessons");
   for (const { name, title, part } of lessons) {
-    const same = tasks.find((task) => task.name === name);
-    if (same) assert.deepEqual([same.title, same.part], [title, part]);
+    const same = tasks.find((task) => task.slug === name);
+    if (same) assert.equal(same.title, title);
+    if (same && same.part !== "mistakes") assert.equal(same.part, part);
+    assert.ok(tasks.every((task) => task.title !== title || task === same), `${title} has two names`);
     assert.ok(items.includes(name) || tasks.some((task) => task.lessons?.includes(name)), `${name} has no place`);
   }
 });
@@ -70,6 +72,33 @@ for (const { name, title, variants, solution } of readTasks()) {
   });
 }
 
+test("the former name of a task leads to it and to its lesson", options, async () => {
+  const { title } = task("three-laws");
+  await open(page, "task/three-laws", title);
+  assert.match(page.url(), /#\/task\/laws$/);
+  await open(page, "lesson/three-laws", title);
+  await page.getByText("quipu learn laws").waitFor();
+});
+
+/** The step that loses the update, for tasks in which it is not visible in any reply. */
+const WRONG_STEPS = {
+  "lost-update": /seq-kv: write/, "one-per-node": /n\d sends n\d/, "pn-counter": /n\d sends n\d/, "or-set": /n\d sends n\d/,
+  "mv-register": /n\d sends n\d/, "local-reads": /asks n\d: add/,
+};
+
+test("the step that loses the update is marked, and a phone shows it in the picture", options, async () => {
+  const phone = await /** @type {NonNullable<typeof course>} */ (course).reader({ viewport: { width: 390, height: 844 } });
+  await phone.goto(course?.address ?? "");
+  for (const [name, step] of Object.entries(WRONG_STEPS)) {
+    await open(phone, `task/${name}`, task(name).title);
+    await run(phone, "Run");
+    assert.match(await phone.locator(".story .guilty").innerText(), step, name);
+    const box = await phone.locator(".picture .guilty .label").first().boundingBox();
+    assert.ok(box && box.x >= 0 && box.x + box.width <= 390, name);
+  }
+  await phone.context().close();
+});
+
 test("the scene of each counter goes wrong, but not with the solution", options, async () => {
   for (const { name, title, options, cluster } of readTasks()) {
     if (!options.workload.endsWith("counter") || cluster.program) continue;
@@ -95,9 +124,9 @@ test("progress and code are there after a reload, and in another browser", optio
   const other = await /** @type {NonNullable<typeof course>} */ (course).reader();
   await other.goto(page.url());
   await other.locator("input[type=file]").setInputFiles({ name: "package.json", mimeType: "application/json", buffer: Buffer.from('{"name": "other"}') });
-  await other.getByText("holds no progress").waitFor();
+  await other.getByText("not a progress file").waitFor();
   await other.locator("input[type=file]").setInputFiles(await file.path());
-  await other.getByText("The file has").waitFor();
+  await other.getByText("Imported").waitFor();
   await other.reload();
   await other.locator(".pendant li.solved", { hasText: title }).waitFor();
   await other.context().close();

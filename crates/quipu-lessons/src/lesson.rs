@@ -49,7 +49,7 @@ impl Part {
             Self::Store => "A counter in a shared store",
             Self::Replicas => "A counter without a store",
             Self::Types => "Sets, registers, text and carts",
-            Self::Applications => "Requirements of applications",
+            Self::Applications => "Application requirements",
             Self::Consistency => "Registers, transactions and logs",
         }
     }
@@ -62,10 +62,20 @@ impl Lesson {
     }
 }
 
-/// Finds a lesson by name or number.
+/// The former names of tasks that now have the name of their lesson. The course's build reads this table, too.
+const ALIASES: &[(&str, &str)] = &[
+    ("one-per-node", "maximum"),
+    ("heavy-load", "g-counter"),
+    ("three-laws", "laws"),
+    ("floats", "fixed-point"),
+];
+
+/// Finds a lesson by name, by number, or by the former name of its task.
 pub fn find(name_or_number: &str) -> Option<&'static Lesson> {
     let number = name_or_number.parse::<usize>().ok();
-    LESSONS.iter().find(|lesson| lesson.name == name_or_number || Some(lesson.number) == number)
+    let name =
+        ALIASES.iter().find(|(alias, _)| *alias == name_or_number).map_or(name_or_number, |(_, name)| name);
+    LESSONS.iter().find(|lesson| lesson.name == name || Some(lesson.number) == number)
 }
 
 macro_rules! path {
@@ -85,23 +95,23 @@ path! {
     4 Store StoreCounter fences "fences" "Insufficient fences" "an identity swap, a lock or a write before each read works on some stores only";
     5 Store StoreCounter chain "chain" "The chain" "one key whose values never repeat makes every operation current";
     6 Store StoreCounter key_per_node "key-per-node" "One key per node" "no contention, but stale reads; a swap before the read helps";
-    7 Replicas PeerCounter g_counter "g-counter" "G-Counter" "a counter without a store: send the state, not the operation";
-    8 Replicas PeerCounter maximum "maximum" "One maximum per node" "one shared maximum loses concurrent adds; one per node does not";
-    9 Replicas PeerCounter laws "laws" "The three laws of merging" "commutative, associative, idempotent: each broken once";
+    7 Replicas PeerCounter g_counter "g-counter" "G-Counter: replicate the state" "a counter without a store: send the state, not the operation";
+    8 Replicas PeerCounter maximum "maximum" "G-Counter: one count per node" "one shared maximum loses concurrent adds; one per node does not";
+    9 Replicas PeerCounter laws "laws" "The three laws of merging" "commutative, associative, idempotent: what happens when one is broken";
     10 Replicas PeerCounter pn_counter "pn-counter" "PN-Counter" "counting up and down, and a merge that forgets one half";
     11 Replicas PeerCounter gossip "gossip" "Gossip" "reads between two rounds are stale; sending at once helps";
     12 Replicas StoreCounter retries "retries" "Retries and double counting" "a lost reply does not mean a lost add";
-    13 Replicas PeerCounter fixed_point "fixed-point" "Sums of floats" "a float sum depends on the order of arrival; a fixed-point sum does not";
-    14 Replicas PeerCounter official "official" "The official workload" "the evidence in one passing test, and in thousands";
-    15 Types Set or_set "or-set" "Sets with removal" "a union restores removed elements; an OR-Set does not";
-    16 Types Register mv_register "mv-register" "Registers" "last-writer-wins loses concurrent writes; a multi-value register keeps them";
-    17 Types Text text "text" "Collaborative text" "edits by index, interleaved words, RGA and Fugue";
+    13 Replicas PeerCounter fixed_point "fixed-point" "Amounts as floats" "a float sum depends on the order of arrival; a fixed-point sum does not";
+    14 Replicas PeerCounter official "official" "The official workload" "what one passing test proves, and what thousands do";
+    15 Types Set or_set "or-set" "OR-Set: a set with removal" "a union restores removed elements; an OR-Set does not";
+    16 Types Register mv_register "mv-register" "MV-Register: concurrent writes" "last-writer-wins loses concurrent writes; a multi-value register keeps them";
+    17 Types Text text "text" "RGA: collaborative text" "edits by index, interleaved words, RGA and Fugue";
     18 Types Cart cart "cart" "Shopping cart" "three ways to merge a cart, on one schedule";
     19 Types Set amnesia "amnesia" "Restart after data loss" "a replica that lost its newest changes needs a new id";
     20 Applications PeerCounter read_your_writes "read-your-writes" "Read your writes" "sticky session, causal token, synchronous replication, linearizable store";
     21 Applications Set unique_viewers "unique-viewers" "Unique viewers" "a sum of distinct counts counts viewers twice; HyperLogLog does not";
     22 Applications PeerCounter total_views "total-views" "Total views" "sliding windows of event time, late events, and retries";
-    23 Applications Stock stock "stock" "Stock that never goes negative" "a check against one replica uses old data; escrow does not";
+    23 Applications Stock stock "stock" "Stock that never goes negative" "a check against one replica can oversell; escrow does not";
     24 Consistency StoreRegisters linearizability "linearizability" "Linearizability" "a register that looks like one copy, and one that returns old values";
     25 Consistency StoreTransactions transactions "transactions" "Transactions" "two transactions that each miss the other, and what isolation levels promise";
     26 Consistency StoreLogs logs "logs" "Logs and offsets" "two servers give two messages the same offset, and one message is lost";
@@ -118,6 +128,7 @@ mod tests {
             assert_eq!(find(lesson.name).map(|found| found.number), Some(lesson.number));
             assert_eq!(find(&lesson.number.to_string()).map(|found| found.name), Some(lesson.name));
         }
+        assert!(ALIASES.iter().all(|(alias, name)| find(alias).is_some_and(|lesson| lesson.name == *name)));
         assert!(find("0").is_none() && find("no-such-lesson").is_none());
     }
 

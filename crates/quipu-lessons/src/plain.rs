@@ -41,7 +41,7 @@ pub fn report(lesson: &Lesson, report: &Report, width: usize, bold: &dyn Fn(&str
     page.command(&format!("quipu learn {} --exercise DIR", lesson.name));
     page.command(&format!("quipu test --bin DIR/{}.py {}", lesson.skeleton.name(), report.exercise.judge));
     page.line("");
-    page.paragraph("The same subject in the browser, with a live cluster and an editor:");
+    page.paragraph("The same topic in the browser, with a live cluster and an editor:");
     page.command(&format!("quipu learn --open {}", lesson.name));
     page.line("");
     page.heading("Interview questions");

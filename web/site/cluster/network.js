@@ -4,6 +4,8 @@ import { svg } from "../dom.js";
 import { label } from "./words.js";
 
 const RADIUS = 23;
+/** The width of a character and the height of a line in the label of a message. */
+const CHARACTER = 6.7, LINE = 13;
 
 /** Draws the nodes, stores and links of one program, and moves the messages. */
 export class Network {
@@ -62,6 +64,7 @@ export class Network {
     }
     const { messages, nodes } = player.traces[this.index];
     const moving = messages.filter((message) => message.sent <= player.time && player.time < message.end);
+    this.labels = [];
     this.messages.replaceChildren(...moving.map((message) => this.message(message, nodes)));
   }
 
@@ -99,10 +102,20 @@ export class Network {
     const { x, y } = this.point(from, to, progress * reach);
     const isRight = this.x[to] > this.x[from];
     const at = y + (isRight ? -4 : 4);
+    const [text, baseline] = [label({ body, kind }, nodes), at + (isRight ? -9 : 17)];
+    const isLabelled = news && progress > 0.12 && progress < 0.88 && this.claim(text, x, baseline);
     const author = nodes.indexOf(kind === "service" && !nodes.includes(from) ? to : from);
     return svg("g", { class: news ? "news" : "old", style: `--dye: var(--dye-${author % 6}); opacity: ${arrived === null ? Math.min(1, 2 - 2 * progress) : 1}` },
       svg("circle", { cx: x, cy: at, r: news ? 5 : 2.5 }),
-      news && progress > 0.12 && progress < 0.88 && svg("text", { x, y: at + (isRight ? -9 : 17) }, label({ body, kind }, nodes)));
+      isLabelled && svg("text", { x, y: baseline }, text));
+  }
+
+  /** Reserves the place of a message's label for this frame. Returns false if another label is there. */
+  claim(text, x, y) {
+    const half = (text.length * CHARACTER) / 2 + 2;
+    const isFree = this.labels.every((other) => Math.abs(other.x - x) >= other.half + half || Math.abs(other.y - y) >= LINE);
+    if (isFree) this.labels.push({ x, y, half });
+    return isFree;
   }
 
   /** The path of a link: farther nodes have higher arcs. */

@@ -47,8 +47,8 @@ export function timeline(player, figure) {
       iconButton(BACK, "Previous event", () => player.step(-1)),
       iconButton(NEXT, "Next event", () => player.step(1)),
       clock, speed,
-      iconButton(AGAIN, "Start again, without your changes", () => player.reset().then(() => player.replay())),
-      figure && h("a", { class: "embed", href: `#/figure/${figure}`, title: "This figure on a page of its own, to embed it" }, "Embed")));
+      iconButton(AGAIN, "Start over without your changes", () => player.reset().then(() => player.replay())),
+      figure && h("a", { class: "embed", href: `#/figure/${figure}`, title: "Open this figure on its own page, for embedding" }, "Embed")));
 }
 
 const kindOf = ({ arrived, news }) => (arrived === null ? "lost" : news ? "news" : "old");

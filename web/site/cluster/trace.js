@@ -97,8 +97,8 @@ function events({ nodes, messages, states, readings, requests }, actions, usesMa
   for (const { at, cut, heal, kill, restart } of actions) {
     if (cut) all.push({ at, words: [`The link between ${cut[0]} and ${cut[1]} is cut. Messages on it are lost.`] });
     if (heal) all.push({ at, words: [`The link between ${heal[0]} and ${heal[1]} works again.`] });
-    if (kill) all.push({ at, node: kill, words: [`${kill} stops and forgets its memory.`] });
-    if (restart) all.push({ at, node: restart, words: [`${restart} starts again.`] });
+    if (kill) all.push({ at, node: kill, words: [`${kill} stops and loses its memory.`] });
+    if (restart) all.push({ at, node: restart, words: [`${restart} restarts.`] });
   }
   const arrivals = groupBy(messages, ({ to, arrived }) => `${to} ${arrived}`);
   for (const message of messages.filter((message) => message.news && message.arrived !== null)) {

@@ -51,14 +51,14 @@ export const QUESTIONS = [
   {
     id: "likes",
     question: "How do you count likes in a distributed system?",
-    short: "First ask whether the count must be exact at every moment. If not, each server counts its own likes, and they merge their counts: a G-Counter, which never waits. If yes, one place has to decide, such as a database or a leader.",
+    short: "First ask whether the count must be exact at every moment. If not, each server counts its own likes, and the servers merge their counts. That is a G-Counter, and it never waits. If it must be exact, one place has to decide, such as a database or a leader.",
     choices: [
-      ["One Redis with INCR", "One server holds the number and adds in one atomic step.", "It is a single point of failure. Its replicas follow with a delay, so a failover can lose the last likes.", "There is one region, and a few lost likes do no harm."],
-      ["Redis with WAIT", "Each like waits until some replicas have it, too.", "Each like takes another round trip. It is still no guarantee, because a failover may choose a replica that lacks the like.", "As before, but losses should be rare."],
-      ["G-Counter", "Each server counts its own likes, sends all counts to the others, and merges by maximum.", "A read misses what is still on its way. There is one number per server.", "There are several regions, or likes must be accepted during every fault."],
-      ["Transactional database, or a leader", "One transaction stores who likes what, and adds 1. So each user counts once.", "Each like waits for the database or for a majority of servers. A popular post makes one row hot; split it into several and add them up.", "The count decides something, such as a vote or a payment."],
+      ["One Redis with INCR", "One server holds the number and adds in one atomic step.", "It is a single point of failure. Its replicas lag behind, so a failover can lose the latest likes.", "There is one region, and a few lost likes do no harm."],
+      ["Redis with WAIT", "Each like waits until some replicas have it too.", "Each like takes another round trip. It is still no guarantee, because a failover may choose a replica that lacks the like.", "As above, but losses should be rare."],
+      ["G-Counter", "Each server counts its own likes, sends all counts to the others, and merges by maximum.", "A read misses updates that are still in flight. There is one number per server.", "There are several regions, or likes must be accepted during any outage."],
+      ["Transactional database, or a leader", "One transaction stores who likes what and adds 1, so each user counts once.", "Each like waits for the database or for a majority of servers. A popular post makes one row hot; split it into several and add them up.", "The count decides something, such as a vote or a payment."],
     ],
-    more: [["Must the count be exact?", "Usually not: people see “1.2 M”. Keep the likes themselves exact, as a set of users, and treat the number as a copy that may lag and can be counted again."]],
+    more: [["Must the count be exact?", "Usually not: people see “1.2 M”. Keep the likes themselves exact, as a set of users, and treat the number as a cache that may lag and can be recomputed."]],
     async figure(show) {
       const [shared, own] = await failures("one-per-node", "gossip");
       show(`With one shared number, ${shared} of ${SEEDS} tests lost likes just now. With one number per server, ${own} did.`);
@@ -70,32 +70,32 @@ export const QUESTIONS = [
   {
     id: "crdt",
     question: "What is a CRDT?",
-    short: "A data type whose copies can be changed independently and merged in any order. Its merge is commutative, associative and idempotent, so copies that have received the same changes are equal. Such states form a join semilattice. The simplest example is the G-Counter: one number per node, merged by maximum.",
+    short: "A data type whose replicas can be updated independently and merged in any order. Its merge is commutative, associative and idempotent, so replicas that have received the same changes are equal. Such states form a join semilattice. The simplest example is the G-Counter: one number per node, merged by maximum.",
     choices: [
-      ["State-based", "Copies send their whole state, and merge it.", "Messages are as large as the state.", "States are small, or messages get lost, doubled and out of order."],
-      ["Operation-based", "Copies send each change once.", "Each change must arrive exactly once, after the changes that it builds on.", "A log or a queue already ensures that."],
-      ["Delta-based", "Copies send the changed part of the state, and merge it like a state.", "They have to remember what the others lack.", "States are large. Most libraries do this, Quipu's too."],
-      ["No CRDT", "One place decides.", "Everybody waits for it.", "A rule spans all copies, such as “never sell more than there is” or “each name only once”."],
+      ["State-based", "Replicas send their whole state and merge it.", "Messages are as large as the state.", "States are small, or messages get lost, duplicated and reordered."],
+      ["Operation-based", "Replicas send each operation once.", "Each operation must arrive exactly once, and in causal order.", "A log or a queue already ensures that."],
+      ["Delta-based", "Replicas send the changed part of the state and merge it like a state.", "They have to track what the others are missing.", "States are large. Most libraries do this, including Quipu's."],
+      ["No CRDT", "One place decides.", "Everyone waits for it.", "An invariant spans all replicas, such as “never oversell” or “user names are unique”."],
     ],
     async figure(show) {
       const { orders, maximum, sum } = mergeInAnyOrder();
-      show(`This page has just merged three copies in ${orders.toLocaleString("en")} random orders, some copies twice. Merging by maximum gave ${maximum} result, merging by sum ${sum}.`);
+      show(`This page has just merged three replicas in ${orders.toLocaleString("en")} random orders, some of them twice. Merging by maximum gave ${maximum} result, and merging by sum gave ${sum}.`);
     },
     tasks: ["three-laws", "implement"], lessons: ["laws"],
   },
   {
     id: "own-like",
     question: "A user likes a post, reloads the page, and the like is gone. What do you do?",
-    short: "The missing guarantee is called read-your-writes: clients see their own changes in all later reads. The reload has reached a server that had not heard of the like. Send the user to a server that has, or let the server wait until it has.",
+    short: "The missing guarantee is called read-your-writes: clients see their own changes in all later reads. The reload reached a server that had not heard of the like. Send the user to a server that has, or make the server wait until it has.",
     choices: [
-      ["Sticky session", "All requests of a user go to the same server.", "The guarantee ends when that server fails or the user changes the device.", "You want the cheapest answer, and rare exceptions are fine."],
-      ["Read from the writer", "Reads go to the leader, which has taken the write.", "The leader carries these reads, too, and may be far away.", "Only for users' own data, or for some seconds after a write."],
-      ["Token", "The client sends along the version that it has seen. A server that is behind waits, or asks another.", "Clients must keep the token, and some reads wait.", "Requests move between servers, or between devices."],
-      ["Synchronous replication", "A write is answered when all copies have it.", "Each write waits for the slowest copy, and fails with any of them.", "There are many reads and few writes."],
-      ["Linearizable store", "Every read returns the newest value.", "Reads cost a round trip to a leader or a majority, and fail where that cannot be reached.", "An old value does real harm."],
-      ["Show it in the client", "The page marks the like at once, before any server answers.", "It is wrong if the write fails, and other devices do not know of it.", "Always, together with one of the others."],
+      ["Sticky session", "All requests from a user go to the same server.", "The guarantee ends when that server fails or the user switches devices.", "You want the cheapest answer, and rare exceptions are fine."],
+      ["Read from the writer", "Reads go to the leader, which took the write.", "The leader has to serve these reads too, and may be far away.", "Only for users' own data, or for a few seconds after a write."],
+      ["Causal token", "The client sends along the version that it has seen. A server that is behind waits, or asks another.", "Clients must keep the token, and some reads wait.", "Requests move between servers, or between devices."],
+      ["Synchronous replication", "A write is acknowledged once all replicas have it.", "Each write waits for the slowest replica, and fails if any of them is down.", "There are many reads and few writes."],
+      ["Linearizable store", "Every read returns the newest value.", "Reads cost a round trip to a leader or a majority, and fail when that is unreachable.", "A stale value does real harm."],
+      ["Optimistic UI", "The page shows the like immediately, before any server answers.", "It is wrong if the write fails, and other devices do not see it.", "Always, together with one of the others."],
     ],
-    more: [["What does a stale read cost?", "For a like, a confused user and perhaps a second click. For a balance or the last ticket, money. A consistent read costs a round trip each time, so pay it only where the old value does harm."]],
+    more: [["What does a stale read cost?", "For a like, a confused user and perhaps a second click. For a balance or the last ticket, money. A consistent read costs a round trip each time, so pay it only where a stale value does harm."]],
     async figure(show) {
       const engine = await getEngine();
       const actions = [{ at: 100, node: "n0", request: { type: "add", delta: 1 } }];
@@ -115,29 +115,29 @@ export const QUESTIONS = [
   },
   {
     id: "viewers",
-    question: "How do you count the views and the viewers of a video with a hundred million of them?",
-    short: "These are two problems. Views add up, so each server counts its own, and a stream processor computes views per minute. Viewers come back through other servers, so their counts do not add up: estimate them with a HyperLogLog, which is merged like a CRDT.",
+    question: "How do you count the views and unique viewers of a video with a hundred million views?",
+    short: "These are two problems. Views add up, so each server counts its own, and a stream processor computes views per minute. The same viewer can reach several servers, so counts of unique viewers do not add up. Estimate them with a HyperLogLog, which merges like a CRDT.",
     choices: [
-      ["HyperLogLog for viewers", "It hashes each name, and keeps only the rarest hash of each of 2,048 groups. Servers merge by maximum.", "The error is about 2 %, and nobody can be removed or listed. It takes 1.5 kB.", "The number is shown, not billed."],
-      ["A set of all viewers", "Every name is stored once.", "A hundred million names take gigabytes, and each server must know all of them.", "The number must be exact, for example for a contract."],
-      ["One counter per server for views", "A G-Counter for each video.", "A report that is sent again counts twice, unless it carries a number.", "Only the total matters."],
-      ["Events in a log, and a stream processor", "Each view is an event. The processor counts them in sliding windows, and writes the results into a cache.", "It is one more system to run. Results lag by seconds, and late events need a rule.", "You need views per minute, trends or a filter against abuse, or want to count again after an error."],
+      ["HyperLogLog for viewers", "It hashes each user ID, and keeps only the longest run of leading zeros in each of 2,048 buckets. Servers merge by maximum.", "The error is about 2 %, and nobody can be removed or listed. It takes 1.5 kB.", "The number is for display, not for billing."],
+      ["A set of all viewers", "Every user ID is stored once.", "A hundred million IDs take gigabytes, and each server must know all of them.", "The number must be exact, for example for a contract."],
+      ["One counter per server for views", "A G-Counter for each video.", "A retried report counts twice unless it carries a sequence number.", "Only the total matters."],
+      ["Events in a log, and a stream processor", "Each view is an event. The processor counts them in sliding windows, and writes the results into a cache.", "It is one more system to run. Results lag by seconds, and late events need a rule.", "You need views per minute, trends or abuse filtering, or want to recount after a bug."],
     ],
-    more: [["Does anybody need the exact number?", "“10M” instead of 10,243,871 is a product decision, and a good question to ask back. It allows estimates, caches that are minutes old, and servers that are away."], ["The program that counts the log crashes. Are views lost, or counted twice?", "Neither, if it saves its position in the log together with the counts. The example “examples/views” of Quipu counts a million views this way, while its consumers are killed 300 times."]],
+    more: [["Does anyone need the exact number?", "“10M” instead of 10,243,871 is a product decision, and a good question to ask the interviewer. It allows estimates, caches that are minutes old, and servers that are offline."], ["The program that counts the log crashes. Are views lost, or counted twice?", "Neither, if it saves its position in the log together with the counts. Quipu's example “examples/views” counts a million views this way, while its consumers are killed 300 times."]],
     figure: (show) => countViewers((seen, estimate) => {
       const error = Math.abs(estimate / seen - 1) * 100;
-      show(`This page has counted ${(seen / 1e6).toFixed(0)} million different viewers in 2 kB. The estimate is ${(estimate / 1e6).toFixed(1)} million, which is ${error.toFixed(1)} % off.`);
+      show(`This page has counted ${(seen / 1e6).toFixed(0)} million distinct viewers in 2 kB. The estimate is ${(estimate / 1e6).toFixed(1)} million, which is ${error.toFixed(1)} % off.`);
     }),
     tasks: [], lessons: ["unique-viewers", "total-views"],
   },
   {
     id: "pn-counter",
     question: "How does a PN-Counter work?",
-    short: "It consists of two G-Counters, one for increments and one for decrements. They are merged separately, each by maximum, and subtracted when somebody reads. Both only grow. If one count went up and down, a merge would take an old, larger value for a newer one.",
+    short: "It consists of two G-Counters, one for increments and one for decrements. They are merged separately, each by maximum, and subtracted on read. Both only grow. If one count went up and down, a merge would mistake a stale, larger value for a newer one.",
     choices: [
       ["G-Counter", "One number per node.", "It never goes down.", "Nothing is taken back: views, visits."],
-      ["PN-Counter", "Two numbers per node.", "It can fall below zero, because nodes subtract without asking.", "Changes are taken back: likes, quantities in carts."],
-      ["Bounded counter", "Nodes hold rights to subtract, and pass them on: escrow.", "A node without rights must refuse, although others still have some.", "It must never fall below zero: stock, tickets, credit."],
+      ["PN-Counter", "Two numbers per node.", "It can fall below zero, because nodes subtract without coordination.", "Changes are taken back: likes, quantities in carts."],
+      ["Bounded counter", "Nodes hold rights to subtract and can transfer them (escrow).", "A node without rights must refuse, even if others still have some.", "It must never fall below zero: stock, tickets, credit."],
       ["One number in a database", "Each change is one atomic step in one place.", "Every change waits for that place.", "There is one region, and the exact value is needed at once."],
     ],
     async figure(show) {
@@ -149,11 +149,11 @@ export const QUESTIONS = [
   {
     id: "lock",
     question: "Lock, compare-and-swap or CRDT?",
-    short: "Ask whether the changes can be merged. If they can, a CRDT lets everybody work without waiting. If not, somebody has to wait: a lock makes all others wait beforehand, and a compare-and-swap repeats the work of those that came too late.",
+    short: "Ask whether the changes can be merged. If they can, a CRDT lets everyone work without waiting. If not, someone has to wait: a lock makes the others wait up front, and compare-and-swap makes the losers redo their work.",
     choices: [
-      ["Lock", "One holder at a time changes the value.", "All others wait, also for a holder that is slow or has stopped. It needs a time limit and a fencing token.", "Conflicts are frequent, or the work between read and write is long or has effects outside."],
-      ["Compare-and-swap", "Everybody tries, and the store refuses changes that are based on an old value.", "Under heavy load on one key, most attempts are repeated.", "Conflicts are rare, and the work is short."],
-      ["CRDT", "Everybody changes an own part, and copies merge.", "Reads lag, and rules about all copies together cannot be kept.", "Changes can be merged, and servers must work while others are away."],
+      ["Lock", "One holder at a time changes the value.", "Everyone else waits, even for a holder that is slow or has crashed. It needs a lease and a fencing token.", "Conflicts are frequent, or the work between read and write is long or has side effects."],
+      ["Compare-and-swap", "Everyone tries, and the store rejects changes that are based on a stale value.", "Under heavy load on one key, most attempts have to be retried.", "Conflicts are rare, and the work is short."],
+      ["CRDT", "Each node updates its own part, and replicas merge.", "Reads lag, and invariants across replicas cannot be enforced.", "Changes can be merged, and servers must keep working while others are unreachable."],
     ],
     async figure(show) {
       const times = [];

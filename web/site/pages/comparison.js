@@ -28,10 +28,10 @@ const APPROACHES = {
 const COMPARED = { counter: "gossip", pn: "gossip", register: "", swap: "cas" };
 const PROPERTIES = [
   ["Decrements", "no", "yes", "yes", "yes"],
-  ["Coordination", "none", "none", "none, so it loses updates; locks or consensus repair that", "one store decides; to survive faults, it needs consensus"],
+  ["Coordination", "none", "none", "none, so it loses updates; locks or consensus fix that", "one store decides; to survive faults, it needs consensus"],
   ["Merging", "maximum per node", "maximum per node, both halves", "the last write wins, or the application gets a conflict", "not needed: there is one current value"],
-  ["Eventually consistent", "always", "always", "only with care: copies may agree on a value that lacks updates", "always, and the store has the newest value at once"],
-  ["During a partition", "every node works", "every node works", "every node works, and some changes are lost", "only nodes that reach the store work"],
+  ["Eventually consistent", "yes", "yes", "only with care: replicas may agree on a value that lacks updates", "yes, and the store always has the latest value"],
+  ["During a partition", "every node works", "every node works", "every node works, and some changes are lost", "only nodes that can reach the store work"],
   ["Space", "one number per node", "two numbers per node", "one value", "one value"],
   ["Used for", "likes, views", "stock, quantities in carts", "settings, epochs", "settings that depend on the old value, epochs, locks"],
 ];
@@ -73,7 +73,7 @@ function properties() {
   const subjects = names.map((name) => ({ title: APPROACHES[name][0], program: isThere(name) ? nodeOf(name) : { builtin: COMPARED[name] }, options: OPTIONS }));
   const { cells, start } = measured(subjects, ALL);
   const element = table(["", ...subjects.map(({ title }) => title)],
-    [...PROPERTIES, ["Measured on this page now"], ...ALL.map(({ title }, row) => [title, ...subjects.map((_, column) => cells[column][row])])], "Comparison of counters");
+    [...PROPERTIES, ["Measured just now in your browser"], ...ALL.map(({ title }, row) => [title, ...subjects.map((_, column) => cells[column][row])])], "Comparison of counters");
   whenSeen(element, start);
   return h("div", {}, element);
 }

@@ -3,7 +3,7 @@
 
 import { liveCluster } from "../cluster/index.js";
 import { copyText, h } from "../dom.js";
-import { actor, find } from "../tasks.js";
+import { actor, find, taskAddress } from "../tasks.js";
 import { firstFigure } from "./home.js";
 import { sandboxFigure } from "./sandbox.js";
 
@@ -15,7 +15,7 @@ export function figurePage(name, shared) {
   const task = find(name);
   const figure = name === "first" ? firstFigure() : name === "sandbox" ? sandboxFigure(shared) : task && taskFigure(task);
   if (!figure) return null;
-  const home = name === "first" ? "#/" : name === "sandbox" ? "#/sandbox" : `#/task/${name}`;
+  const home = name === "first" ? "#/" : name === "sandbox" ? "#/sandbox" : taskAddress(name);
   const isEmbedded = window.top !== window;
   return h("div", { class: "figure-page" },
     h("h1", { class: "unseen" }, task?.title ?? "Quipu"), figure,
@@ -31,7 +31,7 @@ export function figurePage(name, shared) {
 export function taskFigure(task, page) {
   const { program: _, ...setup } = task.cluster;
   const programs = [actor(task, "start", "Broken")];
-  if (task.solution.javascript) programs.push(actor(task, "solution", "Repaired"));
+  if (task.solution.javascript) programs.push(actor(task, "solution", "Fixed"));
   return liveCluster(programs, setup, task.options.workload, page).element;
 }
 

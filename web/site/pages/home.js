@@ -5,16 +5,16 @@ import { liveCluster } from "../cluster/index.js";
 import { h } from "../dom.js";
 import { counted } from "../options.js";
 import { exported, imported, isSolved } from "../progress.js";
-import { PARTS, find, findLesson, first, hasSolutions, ofPart } from "../tasks.js";
+import { PARTS, find, findLesson, first, hasSolutions, ofPart, taskAddress } from "../tasks.js";
 
 export function home() {
   const next = PARTS.flatMap(({ id }) => ofPart(id)).find(({ name }) => !isSolved(name));
   return h("div", { class: "home" },
     h("header", { class: "lead" },
       h("h1", {}, "Count on several machines without losing anything"),
-      h("p", {}, "After this course, you can write counters, sets, carts and texts that many servers change at once, show that they lose nothing, and explain why in an interview. ",
-        "Your code runs in a simulated cluster on this page, which cuts links, tries a thousand runs, and names the message that broke it."),
-      next && h("a", { class: "button main", href: `#/task/${next.name}` }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`)),
+      h("p", {}, "A hands-on course on CRDTs. Build a G-Counter, a PN-Counter, an OR-Set, an MV-Register and an RGA, show that they lose nothing, and learn to explain why in an interview. ",
+        "Your code runs on this page, in a simulated cluster that cuts links, tries a thousand runs, and points to the message that broke it."),
+      next && h("a", { class: "button main", href: taskAddress(next.name) }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`)),
     firstFigure(),
     h("section", { class: "map", "aria-label": "The course" }, PARTS.map(part)),
     keepProgress());
@@ -24,9 +24,9 @@ export function home() {
 export function firstFigure() {
   const { scene, actors } = first();
   return h("figure", { class: "first" }, liveCluster(actors, scene, "g-counter", "first").element,
-    h("figcaption", {}, "Two servers add 1 at the same moment. Each sends what it has, and keeps the larger number. With one shared number, one add is gone. ",
-      hasSolutions && "With one number per node, nothing is: each cord is the count of one node, and the circle shows their sum. ",
-      "Click a link to cut it, and a node to stop it. Drag the timeline to act in the past."));
+    h("figcaption", {}, "Two servers add 1 at the same moment. Each sends its state and keeps the larger number. With one shared number, an add is lost. ",
+      hasSolutions && "A G-Counter loses nothing: each cord is one node's count, and the circle shows their sum. ",
+      "Click a link to cut it, or a node to stop it. Drag the timeline to act in the past."));
 }
 
 /** @param {typeof PARTS[number]} part */
@@ -35,7 +35,7 @@ function part({ id, title, about, items }) {
   const solved = tasks.filter(({ name }) => isSolved(name)).length;
   return h("section", { class: "pendant" },
     h("h2", {}, title), h("p", {}, about),
-    h("p", { class: "solved-count" }, tasks.length > 0 ? `${solved} of ${tasks.length} solved` : "To read, with measurements"),
+    h("p", { class: "solved-count" }, tasks.length > 0 ? `${solved} of ${tasks.length} solved` : "Reading, with measurements"),
     h("ol", {}, items.map(knot)));
 }
 
@@ -46,26 +46,26 @@ function knot(name) {
   const task = find(name);
   if (!task) return h("li", { class: "to-read" }, h("a", { href: `#/lesson/${name}` }, findLesson(name)?.title, h("span", { class: "unseen" }, " (to read)")));
   const solved = isSolved(name);
-  return h("li", { class: solved ? "solved" : null }, h("a", { href: `#/task/${name}` }, task.title, solved && h("span", { class: "unseen" }, " (solved)")));
+  return h("li", { class: solved ? "solved" : null }, h("a", { href: taskAddress(name) }, task.title, solved && h("span", { class: "unseen" }, " (solved)")));
 }
 
 /** Buttons that take the progress to another browser. */
 function keepProgress() {
-  const words = h("p", { class: "hint", role: "status" }, "Your code and what you have solved stay in this browser.");
+  const words = h("p", { class: "hint", role: "status" }, "Your code and your progress are stored in this browser.");
   const save = () => h("a", { href: URL.createObjectURL(new Blob([exported()], { type: "application/json" })), download: "quipu-course.json" }).click();
-  const file = h("input", { type: "file", accept: ".json,application/json", class: "unseen", tabindex: "-1", "aria-label": "File with progress", onchange: async () => {
+  const file = h("input", { type: "file", accept: ".json,application/json", class: "unseen", tabindex: "-1", "aria-label": "Progress file", onchange: async () => {
     const [chosen] = file.files ?? [];
     file.value = "";
     if (!chosen) return;
     try {
       const { solved, different, replace } = imported(await chosen.text());
-      words.replaceChildren(`The file has ${counted(solved, "solved task")}, which ${solved === 1 ? "counts" : "count"} here, too.`);
+      words.replaceChildren(`Imported ${counted(solved, "solved task")}.`);
       if (different.length === 0) return;
       const button = h("button", { type: "button", onclick: () => {
         replace();
-        words.replaceChildren("The code of the file is in the editor now.");
-      } }, "Take the code of the file");
-      words.append(` It has other code for ${counted(different.length, "program")}; yours was kept. `, button);
+        words.replaceChildren("The editor now has the code from the file.");
+      } }, "Use the code from the file");
+      words.append(` The file has different code for ${counted(different.length, "program")}; yours was kept. `, button);
     } catch (error) {
       words.replaceChildren(error instanceof Error ? error.message : String(error));
     }

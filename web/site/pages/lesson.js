@@ -3,7 +3,7 @@
 
 import { h, inert } from "../dom.js";
 import { getEngine } from "../engine.js";
-import { find, findLesson, tasksOf } from "../tasks.js";
+import { find, findLesson, taskAddress, tasksOf } from "../tasks.js";
 
 /** Tests per measurement. The terminal takes more. */
 const SEEDS = 30;
@@ -15,9 +15,9 @@ export function lessonPage(name) {
   const place = h("div", { class: "lesson", "aria-busy": "true" }, h("p", { class: "empty" }, "Measuring. This takes between a second and a minute …"));
   const fill = async () => {
     const engine = await getEngine();
-    const { html, confirmed } = await engine.lesson(name, SEEDS);
+    const { html, confirmed } = await engine.lesson(lesson.name, SEEDS);
     place.replaceChildren(...inert(html, "").childNodes);
-    if (!confirmed) place.prepend(h("p", { class: "hint" }, `Some failures are too rare for ${SEEDS} tests. The terminal takes more of them.`));
+    if (!confirmed) place.prepend(h("p", { class: "hint" }, `Some failures are too rare to show up in ${SEEDS} tests. The terminal version runs more.`));
     const isRepaired = (/** @type {Element} */ story) => story.closest("section")?.querySelector("h2")?.textContent === "The fix";
     for (const result of place.querySelectorAll(".so")) result.classList.toggle("good", isRepaired(result));
     // Figures, tables and commands scroll on a small screen. With the focus, they do so by keyboard, too.
@@ -28,11 +28,11 @@ export function lessonPage(name) {
     // The reader has left the page.
     if (error.name !== "AbortError") place.replaceChildren(h("p", { class: "problem" }, `This lesson cannot be shown: ${error.message}`));
   });
-  const tasks = tasksOf(name);
+  const tasks = tasksOf(lesson.name);
   return h("article", {},
-    h("p", { class: "kicker" }, "Measured in your browser. In the terminal: ", h("code", {}, `quipu learn ${name}`)),
+    h("p", { class: "kicker" }, "Measured in your browser. In the terminal: ", h("code", {}, `quipu learn ${lesson.name}`)),
     h("h1", {}, lesson.title), h("p", { class: "about" }, sentence(lesson.summary)),
-    tasks.length > 0 && h("p", {}, "Write it yourself: ", list(tasks.map((task) => h("a", { href: `#/task/${task.name}` }, task.title)))),
+    tasks.length > 0 && h("p", {}, "Write it yourself: ", list(tasks.map((task) => h("a", { href: taskAddress(task.name) }, task.title)))),
     place);
 }
 

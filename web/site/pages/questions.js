@@ -3,7 +3,7 @@
 
 import { h } from "../dom.js";
 import { table } from "../table.js";
-import { known } from "../tasks.js";
+import { known, taskAddress } from "../tasks.js";
 import { withTerms } from "../terms.js";
 import { QUESTIONS } from "./answers.js";
 import { taskFigure } from "./figure.js";
@@ -29,14 +29,14 @@ function answer({ short, choices, more = [], figure, tasks, lessons }) {
     result,
     more.map(([question, text]) => [h("h3", {}, question), h("p", {}, text)]),
     tasks.length > 0 && watch(tasks[0]),
-    tasks.length > 0 && h("p", {}, "Write it yourself: ", tasks.map((name, index) => [index > 0 && ", ", h("a", { href: `#/task/${name}` }, known(name).title)]), "."),
+    tasks.length > 0 && h("p", {}, "Write it yourself: ", tasks.map((name, index) => [index > 0 && ", ", h("a", { href: taskAddress(name) }, known(name).title)]), "."),
     lessonLinks(lessons));
 }
 
 /** @param {string} [opened] the question that a link names */
 export function questions(opened) {
   return h("div", { class: "questions" }, h("h1", {}, "Interview questions"),
-    h("p", { class: "about" }, "Answer aloud first, then open. Each answer weighs all common solutions, and ends with a figure that is measured in your browser."),
+    h("p", { class: "about" }, "Answer out loud before you open a question. Each answer weighs the common solutions, and ends with a measurement made in your browser."),
     QUESTIONS.map((item) => {
       const details = h("details", { class: "question" }, h("summary", {}, h("h2", {}, item.question)));
       details.addEventListener("toggle", () => details.append(answer(item)), { once: true });

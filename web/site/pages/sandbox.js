@@ -69,8 +69,8 @@ export function sandboxFigure(shared) {
  */
 function showOrAsk({ version, source }, place, show) {
   if (version !== "own" || source === undefined) return show();
-  place.append(h("div", { class: "from-link" }, h("p", {}, "This link contains code. It runs in this page, and cannot reach the network."),
-    h("button", { type: "button", class: "main", onclick: show }, "Run the code of the link")));
+  place.append(h("div", { class: "from-link" }, h("p", {}, "This link contains code. It runs on this page and cannot reach the network."),
+    h("button", { type: "button", class: "main", onclick: show }, "Run the linked code")));
 }
 
 /** @param {Shared} shared */
@@ -105,7 +105,7 @@ export function sandbox(shared) {
     const select = h("select", { onchange: () => act(select.value) }, choices.map(([id, text]) => h("option", { value: id, selected: id === value }, text)));
     return h("label", {}, title, select);
   };
-  const tasks = choose("Node", "", [], (name) => change({ task: known(name) }));
+  const tasks = choose("Program", "", [], (name) => change({ task: known(name) }));
   tasks.querySelector("select")?.append(...PARTS.filter(({ id }) => ofPart(id).length > 0).map(({ id, title }) => {
     return h("optgroup", { label: title }, ofPart(id).map(({ name, title: words }) => h("option", { value: name, selected: name === chosen.task.name }, words)));
   }));
@@ -113,11 +113,11 @@ export function sandbox(shared) {
   const versions = [["start", "Broken"], ["solution", "Solution"], ["own", "My code"]];
   showOrAsk(chosen, place, show);
   return h("div", { class: "sandbox" }, h("h1", {}, "Sandbox"),
-    h("p", { class: "about" }, "Any node of the course, in a cluster of your own. Send requests, cut links, stop nodes, and drag the timeline."),
+    h("p", { class: "about" }, "Run any node from the course in your own cluster. Send requests, cut links, stop nodes, and drag the timeline."),
     h("div", { class: "settings" }, tasks,
       choose("Version", chosen.version, versions.filter(([id]) => id !== "solution" || chosen.task.solution.javascript), (version) => change({ version: /** @type {any} */ (version) })),
       choose("Nodes", chosen.nodeCount, NODES.map((count) => [count, count]), (count) => change({ nodeCount: Number(count) })),
       choose("Latency", chosen.latency, LATENCIES.map((ms) => [ms, `${ms} ms`]), (ms) => change({ latency: Number(ms) })),
-      shareSheet("sandbox", current, "The link holds the node, the settings, and everything that you have done in the cluster.", "figure/sandbox")),
+      shareSheet("sandbox", current, "The link contains the node, the settings, and everything you have done in the cluster.", "figure/sandbox")),
     place);
 }

@@ -9,7 +9,7 @@ import { measurements } from "../measure.js";
 import { describe } from "../options.js";
 import { isSolved, language } from "../progress.js";
 import { reference } from "../reference.js";
-import { PARTS, actor, find, next, ofPart, program } from "../tasks.js";
+import { PARTS, actor, find, next, ofPart, program, taskAddress } from "../tasks.js";
 import { withTerms } from "../terms.js";
 import { Workbench } from "../workbench.js";
 import { lessonLinks } from "./lesson.js";
@@ -29,17 +29,17 @@ export function taskPage(name, shared) {
   const bench = new Workbench(task, shared);
   return h("article", { class: "task" },
     h("header", {},
-      h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(name) && " · solved"),
+      h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(task.name) && " · solved"),
       h("h1", {}, task.title)),
     h("div", { class: "problem-and-cluster" },
       h("div", {}, withTerms(prose(task.problem)), h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${describe(task.options)}`)),
       scene(task, bench)),
     bench.element,
     hints(task, bench),
-    name === "three-laws" && lawsArgued(),
+    task.name === "three-laws" && lawsArgued(),
     task.lessons && lessonLinks(task.lessons),
     task.compare && measurements(task.compare, task.options),
-    after && h("nav", { class: "next", "aria-label": "Next task" }, h("a", { href: `#/task/${after}` }, `Next: ${find(after)?.title}`)));
+    after && h("nav", { class: "next", "aria-label": "Next task" }, h("a", { href: taskAddress(after) }, `Next: ${find(after)?.title}`)));
 }
 
 /** The cluster of a task. It shows the broken node first, and the reader's code after each run of it.
@@ -61,8 +61,8 @@ function scene(task, bench) {
     buttons.forEach((button, index) => button.setAttribute("aria-pressed", String(choices[index][0] === chosen)));
     return player.change([{ program: node }]);
   };
-  const title = h("div", { class: "choices", role: "group", "aria-label": "Program of the cluster" }, buttons);
-  const { element, player } = liveCluster([actor(task, first, title)], setup, task.options.workload, task.name);
+  const title = h("div", { class: "choices", role: "group", "aria-label": "Program in the cluster" }, buttons);
+  const { element, player } = liveCluster([actor(task, first, title)], setup, task.options.workload, task.slug);
   bench.onran = (node) => show("own", node);
   return element;
 }

@@ -89,8 +89,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Include the boot number in the names of your set: `cx.boot()` in Rust, a random number \
-            drawn at the start in Python. Compare the results with and without it when nodes are killed."
+        task: "Include the boot number in the tags of your set: `cx.boot()` in Rust, a random number drawn \
+               at the start in Python. Compare the results with and without it when nodes are killed."
             .into(),
         judge: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis kill",
     }

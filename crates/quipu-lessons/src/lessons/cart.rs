@@ -60,8 +60,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Claim::new("on this schedule, the library's cart is correct", verdicts[2].verdict == Validity::Valid),
     ];
     let mut failure = vec![Block::text(format!(
-        "Two simple ways to merge carts: the cart that was saved later replaces the other, or the result \
-         is the union of both. Test: {}, with partitions.",
+        "There are two naive ways to merge carts: the cart that was saved later replaces the other, or the \
+         result is the union of both. Test: {}, with partitions.",
         described(&options)
     ))];
     let last = stories.pop();
@@ -88,8 +88,8 @@ fn questions([replaced, united, right]: [&Measured; 3]) -> Vec<Question> {
     vec![Question::new(
         "Deleted items reappear in the cart. Which merge causes this?",
         format!(
-            "A union: {} of its tests failed. If the newer cart replaces the older one, additions are \
-             lost: {} of the tests failed. With unique names and a causal context, {} of {} failed.",
+            "A union: {} of its tests failed. If the newer cart replaces the older one, additions are lost: \
+             {} of the tests failed. With unique tags and a causal context, {} of {} failed.",
             united.rate.percent(),
             replaced.rate.percent(),
             right.rate.hits,
@@ -114,8 +114,8 @@ fn idea() -> Vec<String> {
         "If one cart replaces the other, updates are lost. With a union, removed items come back. Both \
          merges ignore which changes each side has seen."
             .into(),
-        "A cart built from an OR-Set and counters records this. Each addition has a unique name, and \
-         additions add up. A removal deletes only the additions that its node has seen, so a concurrent \
+        "A cart built from an OR-Set and counters records this. Each addition has a unique tag, and \
+         quantities add up. A removal deletes only the additions that its node has seen, so a concurrent \
          addition stays. If a removal should also delete concurrent additions, use a remove-wins set. That \
          choice depends on what customers expect, not on the network."
             .into(),
@@ -125,8 +125,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton gives its additions unique names, but does not share them. Turn it into a cart \
-            for two phones."
+        task: "The skeleton gives its additions unique tags, but does not replicate them. Turn it into a \
+               cart for two phones."
             .into(),
         judge: "-w cart --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }

@@ -75,8 +75,8 @@ fn questions(contest: &Contest, bare: &Measured, node_count: u16) -> Vec<Questio
         Question::new(
             "Is a compare-and-swap counter correct?",
             format!(
-                "Its adds are: no update was lost in {} tests. Its plain reads are not: {} of the tests \
-                 ended with a stale read.",
+                "Its adds are correct: no update was lost in {} tests. Its plain reads are not: {} of the \
+                 tests ended with a stale read.",
                 bare.rate.trials,
                 bare.rate.percent()
             ),
@@ -100,8 +100,8 @@ fn idea() -> Vec<String> {
          returns an error. A refused swap costs a round trip, but no add: the node reads and swaps again. \
          A stale read before the swap does no harm, because the store refuses a swap from an old value."
             .into(),
-        "This corrects `add`, but not `read`. A read does not swap, so it may still be stale. The table \
-         shows both."
+        "This fixes `add`, but not `read`. A read does not swap, so it may still be stale. The table shows \
+         both."
             .into(),
     ]
 }
@@ -109,8 +109,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Write the loop: read, swap, and repeat if the store answers with error 22. Limit the loop: \
-            a client waits 5 s, and after a later reply Maelstrom ignores the node."
+        task: "Write the loop: read, swap, and repeat if the store answers with error 22. Limit the loop: a \
+               client waits 5 s, and Maelstrom ignores a node that replies any later."
             .into(),
         judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
     }

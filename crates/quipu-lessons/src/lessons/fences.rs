@@ -26,7 +26,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         rates.push((here, there));
     }
     let mut failure = vec![Block::text(format!(
-        "Three operations are used to make the next read current: swapping the value for itself, taking a \
+        "There are three common ways to make the next read current: swapping the value for itself, taking a \
          lock, and writing a fresh value. This test writes a fresh value, on a store that always gives the \
          worst answer that sequential consistency allows (`--seq-kv adversary`). Test: {}.",
         described(&hostile)
@@ -46,7 +46,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     }));
     Ok(Report {
         problem: vec![
-            "On *Maelstrom's* store, a node that changes the store has then seen the newest state. So a \
+            "On *Maelstrom's* store, a node that has just changed the store has seen the newest state. So a \
              counter that writes something before each read passes all tests. Is it correct on every \
              sequentially consistent store?"
                 .into(),
@@ -81,14 +81,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "Sequential consistency requires one order of all operations, which keeps the order of each node's \
-         own operations. A write to a key that no other node reads can stand early in this order, and so \
-         can the read after it. The same holds for a lock that no other node has held in the meantime, and \
-         for a swap that changes nothing. The tests pass because of the behaviour of one store, not \
-         because of its guarantee."
+        "Sequential consistency requires a single order of all operations that preserves the order of each \
+         node's own operations. A write to a key that no other node reads can be placed early in this \
+         order, and so can the read after it. The same holds for a lock that no other node has held in the \
+         meantime, and for a swap that changes nothing. The tests pass because of the behaviour of one \
+         store, not because of its guarantee."
             .into(),
-        "A correct fence is an operation that cannot stand earlier in the order, because it depends on a \
-         value that did not exist earlier."
+        "A correct fence is an operation that cannot be placed earlier in the order, because it depends on \
+         a value that did not exist earlier."
             .into(),
     ]
 }

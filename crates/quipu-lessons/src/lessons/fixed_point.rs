@@ -104,9 +104,9 @@ fn idea() -> Vec<String> {
          merging. Replicas that received the same payments can differ permanently. The difference is too \
          small for a test that rounds, but not for one that compares exactly."
             .into(),
-        "Count in whole numbers of the smallest unit, and make the unit part of the type. The sum of whole \
-         numbers does not depend on their order. The library returns an error on overflow instead of \
-         wrapping, and a division states where the remainder goes."
+        "Count in integers of the smallest unit, and make the unit part of the type. The sum of integers \
+         does not depend on their order. The library returns an error on overflow instead of wrapping, and \
+         a division states where the remainder goes."
             .into(),
     ]
 }
@@ -114,8 +114,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Let your PN-Counter accept amounts in minor units, such as cents. Refuse amounts that do \
-            not fit into 64 bits."
+        task: "Make your PN-Counter accept amounts in minor units, such as cents. Reject amounts that do \
+               not fit in 64 bits."
             .into(),
         judge: "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5",
     }
@@ -189,6 +189,6 @@ fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
         let sum = joined(&order).map_err(|error| LessonError(error.to_string()))?;
         sketch.asks(node, "read", &sum.to_string());
     }
-    sketch.note("Result: the sum of whole numbers does not depend on their order.");
+    sketch.note("Result: the sum of integers does not depend on their order.");
     Ok((wrong, sketch.story("The same payments in the same orders, in cents")))
 }

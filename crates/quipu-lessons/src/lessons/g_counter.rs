@@ -75,10 +75,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "A message about an *event* must arrive exactly once. A message about the current *state* need \
-         not. Each node keeps one number per node, increases only its own, and sends all of them \
-         repeatedly. A receiver keeps the larger value of each number. The value of the counter is the \
-         sum."
+        "A message about an *event* must arrive exactly once, but a message about the current *state* does \
+         not have to. Each node keeps one number per node, increases only its own, and sends all of them \
+         repeatedly. A receiver keeps the larger value of each number. The value of the counter is the sum."
             .into(),
         "This is a G-Counter. A lost message only causes a delay, because the next one contains the same \
          information. A duplicate has no effect, and the order of messages does not matter."

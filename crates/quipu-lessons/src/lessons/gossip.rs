@@ -126,10 +126,10 @@ fn problem() -> Vec<String> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "A change waits for the next round, between zero and one interval, and then for the delivery of \
-         one message. If a node also sends each change at once, the others see it after one message, and \
-         the rounds repeat whatever was lost. Shorter intervals would help too, but they cost messages \
-         even when nothing changes."
+        "A change waits for the next round, which takes up to one interval, and then for one message delay. \
+         If a node also sends each change at once, the others see it after one message, and the rounds \
+         repeat whatever was lost. Shorter intervals would help too, but they cost messages even when \
+         nothing changes."
             .into(),
     ]
 }
@@ -137,8 +137,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Let your counter send each change at once. Then count the messages: if many changes arrive \
-            together, it is cheaper to collect them for a short time."
+        task: "Make your counter send each change immediately. Then count the messages: if many changes \
+               arrive together, it is cheaper to batch them."
             .into(),
         judge: "-w g-counter --node-count 5 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition",
     }

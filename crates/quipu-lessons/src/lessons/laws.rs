@@ -194,8 +194,8 @@ fn questions(rates: &[Vec<Rate>], found: Option<&Failure>) -> Vec<Question> {
         Question::new(
             "How can the laws be tested?",
             format!(
-                "Run random executions and compare every state with a specification. Here, this found \
-                 the error of the sum after {} executions and shrank it to {} steps.",
+                "Run random executions and compare every state with a specification. Here, this found the \
+                 bug in the sum after {} executions and shrank it to {} steps.",
                 found.map_or(0, |found| found.found_after),
                 found.map_or(0, |found| found.story.len())
             ),
@@ -215,15 +215,15 @@ fn problem() -> Vec<String> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "The merge must obey three laws, one for each behaviour of a network. Messages arrive in any \
-         order, so the merge must be *commutative*. A replica may forward what it has merged, so the merge \
-         must be *associative*. Messages arrive twice, so the merge must be *idempotent*. Replicas that \
-         have received the same updates are then in the same state. This property is called strong \
-         eventual convergence."
+        "The merge must obey three laws, one for each behaviour of a network. Messages arrive in any order, \
+         so the merge must be *commutative*. A replica may forward what it has merged, so the merge must be \
+         *associative*. Messages arrive twice, so the merge must be *idempotent*. Replicas that have \
+         received the same updates are then in the same state. This property is called strong eventual \
+         consistency."
             .into(),
-        "Each law can be broken alone. *Own value* depends on which replica merges. *Mean* depends on the \
-         order of the merges. *Sum* counts repeated messages again. *Maximum* obeys all three laws, and so \
-         do a maximum per node and combinations of such parts. The laws do not say *which* value is \
+        "Each law can be broken independently. *Own value* depends on which replica merges. *Mean* depends \
+         on the order of the merges. *Sum* counts repeated messages again. *Maximum* obeys all three laws, \
+         and so do a maximum per node and combinations of such parts. The laws do not say *which* value is \
          correct: a type that always shows 0 obeys them. A data type therefore also needs a specification, \
          and the executions above compare every state with one."
             .into(),
@@ -245,12 +245,12 @@ fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2])
         rates[join].iter().enumerate().all(|(index, rate)| (rate.hits > 0) == (index == law))
     };
     vec![
-        Claim::new("own value breaks commutativity alone", only(0, 0)),
-        Claim::new("mean breaks associativity alone", only(1, 1)),
-        Claim::new("sum breaks idempotence alone", only(2, 2)),
+        Claim::new("own value breaks only commutativity", only(0, 0)),
+        Claim::new("mean breaks only associativity", only(1, 1)),
+        Claim::new("sum breaks only idempotence", only(2, 2)),
         Claim::new("maximum breaks no law", rates[3].iter().all(|rate| rate.hits == 0)),
-        Claim::new("the executions find the error of the sum", found),
-        Claim::new("the executions find no error in a G-Counter", lawful),
+        Claim::new("the executions find the bug in the sum", found),
+        Claim::new("the executions find no bug in a G-Counter", lawful),
         Claim::new(
             "if the state is sent twice, the sum counts twice and the G-Counter does not",
             told_twice == [false, true],

@@ -18,8 +18,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     alone.rate.what = format!("{} with one server: failed tests", stale.label);
     let mut failure = vec![Block::text(format!(
         "The node `stale-kv` keeps the registers in a store that is only sequentially consistent. Clients \
-         read, write, and replace one value by another if it is still there (compare-and-swap). Test: {}. A \
-         test fails if one register, in any order of its operations, could not have given these answers.",
+         read, write and compare-and-swap. Test: {}. A test fails if no order of the operations on a single \
+         register explains the replies.",
         load(&options)
     ))];
     failure.extend(contest.failure_blocks());
@@ -29,12 +29,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(&alone.rate));
     Ok(Report {
         problem: vec![
-            "A client writes its new address through one server, and gets the answer that it is stored. \
-             Then it reads the address through another server, and sees the old one. With a single computer \
-             this cannot happen: there is one copy, and whatever was written is there for everybody."
+            "A client writes its new address through one server, and gets an acknowledgement. Then it reads \
+             the address through another server, and sees the old one. With a single computer this cannot \
+             happen: there is one copy, and every write is immediately visible to everyone."
                 .into(),
-            "Shared data that behaves like such a single copy is called *linearizable*, however many \
-             servers keep it."
+            "Shared data that behaves like such a single copy is called *linearizable*, no matter how many \
+             servers store it."
                 .into(),
         ],
         failure,
@@ -49,19 +49,19 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "Each operation takes time: the client asks, and later it gets the answer. In a linearizable \
-         register, each operation takes effect at one moment between the two. Hence one rule about time: if \
-         a write has been answered before a read begins, the read returns that value or a later one. \
+        "Each operation takes time: the client sends a request, and later gets a reply. In a linearizable \
+         register, each operation takes effect at one instant between the two. This gives the real-time \
+         rule: if a write completes before a read begins, the read returns that value or a later one. \
          Operations that overlap may take effect in either order."
             .into(),
-        "A test cannot see these moments. It knows only what clients asked, what they were answered, and \
-         when. So it looks for an order that obeys the rule about time, and in which a single copy would \
-         have given exactly these answers. If there is no such order, the register is not linearizable."
+        "A test cannot see these instants. It knows only the requests, the replies and their times. So it \
+         searches for an order that obeys the real-time rule, and in which a single copy would have given \
+         exactly these replies. If there is no such order, the register is not linearizable."
             .into(),
         "*Sequential consistency* is weaker. There is still one order for all operations, and each server's \
          own operations keep their order in it. But a read may be placed before a write that ended long \
-         ago. This is often good enough for a news feed. It is not for a lock, or for the question whether \
-         a user name is free."
+         ago. This is often good enough for a news feed. It is not good enough for a lock, or for checking \
+         whether a user name is free."
             .into(),
     ]
 }
@@ -69,8 +69,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton passes its requests on to `seq-kv`. Make its registers linearizable. It is easy \
-            with the store `lin-kv`. It is harder with `seq-kv`, as the lesson on the chain shows."
+        task: "The skeleton forwards its requests to `seq-kv`. Make its registers linearizable. That is \
+               easy with the store `lin-kv`. It is harder with `seq-kv`, as the lesson on the chain shows."
             .into(),
         judge: "-w lin-kv --node-count 3 --rate 100 --time-limit 5",
     }

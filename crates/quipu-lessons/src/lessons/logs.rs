@@ -25,13 +25,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(contest.failure_blocks());
     let mut remedy = vec![Block::text(
         "The node `kafka` replaces the log only if it has not changed since it was read. It gives each \
-         message a random number, so that it can find the message again if the answer of the store is lost.",
+         message a random number, so that it can find the message again if the store's reply is lost.",
     )];
     remedy.extend(contest.remedy_blocks());
     remedy.push(Block::text(
-        "`owned-kafka` gives each log an owner: only this server appends to it. So it needs no store to \
-         agree on offsets. This is how Kafka itself works, where the owner is called the leader of a \
-         partition.",
+        "`owned-kafka` gives each log an owner, the only server that appends to it, so it needs no store to \
+         agree on offsets. Kafka itself works this way, and calls the owner the partition leader.",
     ));
     remedy.extend(owned.blocks());
     remedy.push(Block::Table(costs(&contest, &owned)));
@@ -45,11 +44,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         problem: vec![
             "A log is a list to which clients append messages: orders, payments, clicks. The server gives \
              each message a number, its *offset*, and never changes the order. A reader asks for the \
-             messages from an offset on. So the server need not know its readers, and each of them reads at \
-             its own speed."
+             messages starting at some offset. The server therefore does not have to track its readers, and \
+             each reads at its own pace."
                 .into(),
-            "From time to time, a reader *commits* its offset: it tells the server how far it has come. If \
-             it crashes, its successor asks for the committed offset and goes on from there."
+            "From time to time, a reader *commits* its offset: it tells the server how far it has read. If \
+             it crashes, its successor asks for the committed offset and resumes from there."
                 .into(),
         ],
         failure,
@@ -79,15 +78,14 @@ fn idea() -> Vec<String> {
     vec![
         "Each offset belongs to one message, and each message has one offset. Two servers that read the \
          same log at the same time both see the same free offset. Both return it to their clients, and the \
-         one that writes last removes the message of the other. No client gets an error."
+         one that writes last erases the other's message. No client gets an error."
             .into(),
-        "So the order of messages must be decided in one place. This can be the store: a server replaces \
-         the log only if it has not changed since it was read, and otherwise tries again. Or it is one \
-         server, which alone appends to the log, and the others send their messages there."
+        "So the order of messages must be decided in one place. That place can be the store: a server \
+         replaces the log only if it has not changed since it was read, and retries otherwise. Or it can be \
+         a single server that appends to the log, while the others forward their messages to it."
             .into(),
-        "Readers rely on a second rule: a later poll never shows an earlier offset than the last one, and \
-         leaves nothing out. A server that shows offset 7 before it knows offset 6 makes its readers skip \
-         6, because they go on at 8."
+        "Readers rely on a second rule: polls never go backwards and never leave gaps. A server that \
+         returns offset 7 before it has offset 6 makes its readers skip 6, because they resume at 8."
             .into(),
     ]
 }
@@ -95,8 +93,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton loses messages. Change it so that each message gets an offset of its own. Then \
-            store the committed offsets too, so that readers need not begin again after a crash."
+        task: "The skeleton loses messages. Change it so that each message gets a unique offset. Then store \
+               the committed offsets too, so that readers do not have to start over after a crash."
             .into(),
         judge: "-w kafka --node-count 3 --rate 100 --time-limit 5",
     }
@@ -106,9 +104,9 @@ fn exercise() -> Exercise {
 fn questions(contest: &Contest, owned: &Measured) -> Vec<Question> {
     vec![
         Question::new(
-            "The server has confirmed every message. Can one be missing?",
+            "The server has acknowledged every message. Can one be missing?",
             format!(
-                "Yes, if two servers append to one log without an agreement: {} of the tests lost a \
+                "Yes, if two servers append to one log without coordination: {} of the tests lost a \
                  message. The shortest failing run found has {} operations.",
                 contest.failing.rate.percent(),
                 contest.operations()
@@ -117,9 +115,9 @@ fn questions(contest: &Contest, owned: &Measured) -> Vec<Question> {
         Question::new(
             "Why does each log have one leader in Kafka?",
             format!(
-                "Because the leader can count offsets without asking other servers. Here this takes {:.1} \
-                 messages per operation, and an agreement through a store {:.1}. The price: while the \
-                 leader cannot be reached, nobody can append to its logs.",
+                "Because the leader can assign offsets without asking other servers. Here this takes {:.1} \
+                 messages per operation, compared with {:.1} for coordination through a store. The price is \
+                 that while the leader is unreachable, nobody can append to its logs.",
                 messages(&owned.found),
                 messages(&contest.remedy.found)
             ),

@@ -23,9 +23,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ))];
     failure.push(Block::Rate(plain.rate.clone()));
     failure.push(Block::text(
-        "The node has two faults: it loses updates, and its reads may be stale. Stale reads are the next \
-         lesson. To show lost updates alone, this variant writes a fresh value before each read, which \
-         makes the read current (`--fence fresh`):",
+        "The node has two bugs: it loses updates, and its reads may be stale. Stale reads are the next \
+         lesson. To isolate lost updates, this variant writes a fresh value before each read, which makes \
+         the read current (`--fence fresh`):",
     ));
     failure.extend(contest.failure_blocks());
     let mut claims = contest.claims();
@@ -47,7 +47,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         exercise: exercise(),
         questions: vec![
             Question::new(
-                "How likely is a lost update if it takes two requests within a few milliseconds?",
+                "How likely is a lost update if it requires two requests within a few milliseconds?",
                 format!(
                     "It is unlikely for one pair of requests, but likely in a whole test. With about \
                      {adds} operations per test, {} of the tests failed, and {} of all final reads were \
@@ -71,11 +71,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "Another server may write between this server's read and its write. The later write is based on \
-         the older sum, so it removes the other server's add. Neither client receives an error. Waiting \
-         does not help, because the add is no longer stored anywhere."
+        "Another server may write between this server's read and its write. The later write is based on the \
+         older sum, so it erases the other server's add. Neither client receives an error. Waiting does not \
+         help, because the add is no longer stored anywhere."
             .into(),
-        "The write must therefore name the sum that it is based on, and take effect only if the store \
+        "The write must therefore state the sum that it is based on, and take effect only if the store \
          still holds that sum. This operation is called compare-and-swap. The node below is built on it. \
          The next four lessons explain why one swap is not enough."
             .into(),

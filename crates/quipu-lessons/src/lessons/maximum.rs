@@ -49,9 +49,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 fn idea() -> Vec<String> {
     vec![
         "Two nodes both have 5. Each adds 1 and sends 6. The maximum of 6 and 6 is 6, so one add is lost. \
-         The cause is not the maximum: the two sixes include different adds."
+         Taking the maximum is not the mistake. The mistake is that the same number stands for two \
+         different adds."
             .into(),
-        "With one number per node, only one node changes each number, and only upwards. So the larger of \
+        "With one number per node, each number has a single writer and never decreases. So the larger of \
          two values is the *later* one, and it includes everything that the smaller one includes. \
          Concurrent increments change different numbers, and the sum contains both."
             .into(),
@@ -61,7 +62,7 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton is the failing node. Find the smallest change that corrects it.".into(),
+        task: "The skeleton is the failing node. Find the smallest change that fixes it.".into(),
         judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
     }
 }

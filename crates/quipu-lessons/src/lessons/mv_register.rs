@@ -51,7 +51,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "Of two concurrent writes, neither is \"later\". A rule that picks one discards the other, \
+        "When two writes are concurrent, neither is \"later\". A rule that picks one discards the other, \
          although it was acknowledged and no client has read it. All replicas agree on the result, so a \
          convergence check finds no error."
             .into(),

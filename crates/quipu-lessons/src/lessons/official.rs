@@ -28,9 +28,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ))];
     failure.extend(contest.failure_blocks());
     failure.push(Block::text(format!(
-        "It would pass three tests in a row with a probability of {}. Other errors are rarer. The next \
-         node writes a random number below 100 before each read. Sometimes the store already holds this \
-         number, so the write changes nothing:",
+        "It would pass three tests in a row with a probability of {}. Other bugs are rarer. The next node \
+         writes a random number below 100 before each read. Sometimes the store already holds this number, \
+         so the write changes nothing:",
         percent(three)
     )));
     failure.extend(rare.blocks());
@@ -88,7 +88,7 @@ fn idea() -> Vec<String> {
          replayed."
             .into(),
         "No number of tests proves that a node never fails. That needs a proof, as for the chain, or a \
-         check of all short executions, as for the data types. Tests find the errors in such arguments."
+         check of all short executions, as for the data types. Tests find the flaws in such arguments."
             .into(),
     ]
 }

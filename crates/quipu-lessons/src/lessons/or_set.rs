@@ -27,8 +27,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(contest.failure_blocks());
     Ok(Report {
         problem: vec![
-            "A set that only grows can be merged by union. A set with removal cannot: if one node has \
-             removed `x` and another still has it, is `x` a new element or a removed one?"
+            "A grow-only set can be merged by union. A set with removal cannot: if one node has removed `x` \
+             and another still has it, is `x` a new element or a removed one?"
                 .into(),
         ],
         failure,
@@ -52,7 +52,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "Does this happen only during partitions?",
                 format!(
                     "No. An add and a remove are also concurrent if neither node has received the other's \
-                     message yet. The shortest failing run of the union has {} faults.",
+                     message yet. The union's shortest failing run has {} faults.",
                     contest.shortest.as_ref().map_or(0, |it| it.schedule.script.faults.len())
                 ),
             ),
@@ -67,10 +67,10 @@ fn idea() -> Vec<String> {
         "The elements alone do not contain the answer. A tombstone for each removed element would, but \
          tombstones are never deleted, and a removed element could never be added again."
             .into(),
-        "An OR-Set gives each *add* a unique name, a dot, which consists of a replica and a number. It \
-         also keeps a summary of all dots it has ever seen, the causal context. Suppose one replica has a \
-         dot that the other lacks. If the other's context contains the dot, the element was removed there. \
-         If not, the element is new. A remove deletes only the adds that its node has seen, so a \
+        "An OR-Set gives each *add* a unique tag, called a dot, which consists of a replica and a number. \
+         It also keeps a summary of all dots it has ever seen, the causal context. Suppose one replica has \
+         a dot that the other lacks. If the other's context contains the dot, the element was removed \
+         there. If not, the element is new. A remove deletes only the adds that its node has seen, so a \
          concurrent add wins. After a million removals, the context still needs only one number per \
          replica."
             .into(),
@@ -80,8 +80,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton gives its adds unique names and merges by union. Add the context: the names \
-            that the node has seen."
+        task: "The skeleton gives its adds unique tags and merges by union. Add the causal context: the \
+               tags that the node has seen."
             .into(),
         judge: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }

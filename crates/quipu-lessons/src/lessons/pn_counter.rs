@@ -28,7 +28,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Block::Rate(single.rate.clone()),
         Block::text(
             "The second attempt uses two G-Counters, one for increments and one for decrements. The value \
-             is their difference. This variant has an error that is easy to overlook in a review: `merge` \
+             is their difference. This variant has a bug that is easy to overlook in a review: `merge` \
              merges only the first counter.",
         ),
     ];
@@ -61,10 +61,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 ),
             ),
             Question::new(
-                "Which test shows that a merge forgets a field?",
+                "What kind of test catches a merge that forgets a field?",
                 format!(
-                    "A test with several replicas, not a test of one: {} of the tests here failed, and the \
-                     shortest failing run has {} operations.",
+                    "One with several replicas: {} of the tests here failed, and the shortest failing run \
+                     has {} operations.",
                     contest.failing.rate.percent(),
                     contest.operations()
                 ),
@@ -82,8 +82,8 @@ fn idea() -> Vec<String> {
          merged by maximum, and the value is their difference."
             .into(),
         "If the second counter is not merged, each node shows the increments of all nodes but only its own \
-         decrements. Every unit test of one replica passes. The error appears only when a decrement and a \
-         read happen at different nodes: the read is then too large by the decrements of the others."
+         decrements. Every unit test of one replica passes. The bug appears only when a decrement and a \
+         read happen at different nodes: the read then misses the other nodes' decrements."
             .into(),
     ]
 }
@@ -91,7 +91,7 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Turn your G-Counter into a PN-Counter. Adds may be negative now.".into(),
+        task: "Turn your G-Counter into a PN-Counter. Deltas can now be negative.".into(),
         judge: "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5",
     }
 }

@@ -122,8 +122,8 @@ fn idea() -> Vec<String> {
         "Sticky session: a client always uses the same node. This costs nothing until that node fails."
             .into(),
         "Causal token: the client receives a token with each write and sends it with each read. The node \
-         delays the read until it has that write. The client must merge its tokens, because the node of \
-         its last write may not know the earlier ones."
+         delays the read until it has that write. The client must merge its tokens, because the node that \
+         took its last write may not know the earlier ones."
             .into(),
         "Synchronous replication: a write waits until every node has it.".into(),
         "Linearizable store: the guarantee holds for all clients, but every operation needs a round trip \
@@ -136,8 +136,8 @@ fn idea() -> Vec<String> {
 fn exercise() -> Exercise {
     Exercise {
         task: "With `--strict`, the test checks sticky sessions: a node must show everything that it has \
-            acknowledged. Then add a token: answer `add` with the node's state, and let a read wait until \
-            the node has that state."
+               acknowledged. Then add a token: answer `add` with the node's state, and make a read wait \
+               until the node has that state."
             .into(),
         judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition --strict",
     }

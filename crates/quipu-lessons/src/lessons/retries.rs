@@ -105,13 +105,13 @@ fn problem() -> Vec<String> {
 fn idea() -> Vec<String> {
     vec![
         "If the swap took effect and only its reply was lost, a second swap adds the number again. There \
-         are two correct solutions. The node can return an error that means \"perhaps done\", and let the \
-         client decide. Or it can store an operation number with the value, check whether that number is \
-         there, and retry only if it is not."
+         are two correct solutions. The node can return an indefinite error, meaning \"outcome unknown\", \
+         and let the client decide. Or it can store an operation number with the value, check whether that \
+         number is there, and retry only if it is not."
             .into(),
-        "An idempotency key in a web API is the same idea. Between its nodes, a G-Counter does not need \
-         it, because its messages contain states. Between client and node it does, because clients may \
-         retry an add."
+        "An idempotency key in a web API is the same idea. A G-Counter needs none between its nodes, \
+         because their messages contain states. It does need one between client and node, because clients \
+         may retry an add."
             .into(),
     ]
 }

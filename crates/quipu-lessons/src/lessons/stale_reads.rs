@@ -28,7 +28,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         1000, options.quiet_time
     )));
     failure.push(Block::Rate(patient.rate.clone()));
-    failure.push(Block::text("With more nodes, more tests fail, because more nodes can be behind:"));
+    failure.push(Block::text("With more nodes, more tests fail, because more nodes can lag behind:"));
     failure.push(Block::Table(by_nodes));
     let mut claims = contest.claims();
     claims.push(Claim::new(
@@ -38,9 +38,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::new("more nodes fail more often", many.share() > few.share()));
     Ok(Report {
         problem: vec![
-            "The store is sequentially consistent: all operations have one order, and each node's own \
-             operations keep their order in it. The store does not promise that a read returns the \
-             *newest* state in this order."
+            "The store is sequentially consistent: there is a single order of all operations, and it \
+             preserves the order of each node's own operations. The store does not promise that a read \
+             returns the *newest* state in this order."
                 .into(),
         ],
         failure,
@@ -82,8 +82,8 @@ fn idea() -> Vec<String> {
             .into(),
         "A node that made the last change has seen the newest state, so its reads are correct. A node that \
          is one change behind may return the old or the new value, at random, on every read. Time alone \
-         does not help: only its own requests bring a node forward. So the same program passes some tests \
-         and fails others."
+         does not help: a node catches up only through its own requests. So the same program passes some \
+         tests and fails others."
             .into(),
     ]
 }

@@ -23,15 +23,15 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let contest = Contest::run(lab, &looks, &escrow, &options, lab.seeds(80))?;
     let done = |found: &quipu_harness::run::explore::Exploration| percent(found.availability());
     let mut failure = vec![Block::text(format!(
-        "This PN-counter sells if the node's own data shows enough stock. Test: {}, with partitions.",
+        "This PN-Counter sells if the node's own data shows enough stock. Test: {}, with partitions.",
         described(&options)
     ))];
     failure.extend(contest.failure_blocks());
     Ok(Report {
         problem: vec![
             "Ten items are in stock, and three nodes sell them. They must never sell more than ten. A \
-             counter that converges shows the correct number in the end, but by then an order may have \
-             been accepted that cannot be filled."
+             counter that converges eventually shows the correct number, but by then an order may have been \
+             accepted that cannot be filled."
                 .into(),
         ],
         failure,
@@ -64,14 +64,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "One replica alone cannot guarantee that the stock never goes below zero, because two nodes may \
+        "A replica on its own cannot guarantee that the stock never goes below zero, because two nodes may \
          both see the last item. Either the nodes coordinate for each sale, or they agree in advance how \
          many items each may sell."
             .into(),
-        "Escrow is the second solution. A node that adds items receives the rights to sell them, and it \
-         can transfer rights to other nodes. Each sale uses up one right per item. A node with rights can \
-         sell without asking, even during a partition, and all rights together never exceed the stock. The \
-         cost is refused sales: a node without rights must refuse, even if other nodes still have items."
+        "Escrow is the second solution. A node that adds items receives the rights to sell them, and it can \
+         transfer rights to other nodes. Each sale uses up one right per item. A node with rights can sell \
+         without asking, even during a partition, and the rights in total never exceed the stock. The cost \
+         is refused sales: a node without rights must refuse, even if other nodes still have items."
             .into(),
     ]
 }

@@ -26,18 +26,18 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     }
     let (table, rates) = interleaving(lab, lab.seeds(300));
     let mut failure = vec![Block::text(format!(
-        "The first problem is an edit by index. Every node applies all edits in one order, so all nodes \
-         end with the same text. But an edit may be applied to a different text than the one it was made \
-         for. Test: {}.",
+        "The first problem is an edit by index. Every node applies all edits in the same order, so all \
+         nodes end up with the same text. But an edit may be applied to a different text than the one it \
+         was made for. Test: {}.",
         described(&options)
     ))];
     failure.extend(contest.failure_blocks());
     failure.extend([
         Block::text(
             "The second problem is interleaving. Two users each type a word at the same place at the same \
-             time, and the letters of the two words are mixed. The table shows how often this happens, for \
-             three algorithms and three ways to type: forwards; backwards, with each letter before the \
-             previous one; and backwards in two halves, with the second half before the first.",
+             time, and the letters of the two words are interleaved. The table shows how often this \
+             happens, for three algorithms and three ways to type: forwards; backwards, with each letter \
+             before the previous one; and backwards in two halves, with the second half before the first.",
         ),
         Block::Table(table),
         Block::Story(story(0, Typing::Forward)),
@@ -51,7 +51,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Claim::happens(&rates[0][0]),
         Claim::never(&rates[1][0]),
         Claim::happens(&rates[1][1]),
-        Claim::new("Fugue never mixes words, however they are typed", whole(2) == 0),
+        Claim::new("Fugue never interleaves words, however they are typed", whole(2) == 0),
     ]);
     Ok(Report {
         problem: problem(),
@@ -83,8 +83,9 @@ fn questions(contest: &Contest, rates: &[Vec<Rate>]) -> Vec<Question> {
         Question::new(
             "When do fractional positions interleave words?",
             format!(
-                "When two users type at the same place: {} of the words typed forwards were mixed, for \
-                 example `{}`. Over all three ways to type, RGA mixed {} of {} and Fugue {} of {}.",
+                "When two users type at the same place: {} of the words typed forwards were interleaved, \
+                 for example `{}`. Over all three ways to type, RGA interleaved {} of {} and Fugue {} of \
+                 {}.",
                 rates[0][0].percent(),
                 example(0, Typing::Forward),
                 whole(1),
@@ -108,15 +109,15 @@ fn problem() -> Vec<String> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "A position lies between two characters. So an edit must refer to these characters by unique \
-         names, not to an index. Deleted characters leave their names behind, so that later edits still \
-         find their position."
+        "A position lies between two characters. So an edit must refer to these characters by unique IDs, \
+         not by index. Deleted characters leave tombstones behind, so that later edits still find their \
+         position."
             .into(),
         "The algorithm must also order text that was typed at the *same* position. Fractional positions \
-         between the neighbours mix the letters. RGA places each letter after its left neighbour, newest \
-         first. Words typed forwards stay together; words typed backwards do not, because all their \
-         letters have the same left neighbour. Fugue stores both neighbours and builds a tree from them. \
-         It is maximally non-interleaving: a word stays together in whichever direction it was typed."
+         between the neighbours interleave the letters. RGA places each letter after its left neighbour, \
+         newest first. Words typed forwards stay together; words typed backwards do not, because all their \
+         letters have the same left neighbour. Fugue stores both neighbours and builds a tree from them. It \
+         is maximally non-interleaving: a word stays together in whichever direction it was typed."
             .into(),
     ]
 }
@@ -124,8 +125,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "Give each character in the skeleton a unique name, and let an insert name the character \
-            before it. Then let two nodes type backwards at the same position."
+        task: "Give each character in the skeleton a unique ID, and make an insert refer to the character \
+               before it. Then let two nodes type backwards at the same position."
             .into(),
         judge: "-w text --node-count 3 --rate 20 --time-limit 5 --quiet-time 5",
     }

@@ -124,8 +124,8 @@ fn questions(arrival: &Rate, windowed: &Rate, [by_arrival, retried, late]: &[Str
         ),
         Question::new(
             "The program that counts the views crashes. Are views lost, or counted twice?",
-            "Neither, if it saves its position in the log together with the counts, in one transaction. The \
-             example `examples/views` of Quipu counts a million views this way, while its consumers are \
+            "Neither, if it saves its position in the log together with the counts, in one transaction. \
+             Quipu's example `examples/views` counts a million views this way, while its consumers are \
              killed 300 times.",
         ),
     ]
@@ -135,7 +135,7 @@ fn questions(arrival: &Rate, windowed: &Rate, [by_arrival, retried, late]: &[Str
 fn problem() -> Vec<String> {
     vec![format!(
         "How many views were there in the last minute? Phones report a view up to half a minute later, and \
-         send the report again if it was not answered. {NODES} nodes count {EVENTS} views over {SPAN} s."
+         resend the report if it is not acknowledged. {NODES} nodes count {EVENTS} views over {SPAN} s."
     )]
 }
 
@@ -143,11 +143,10 @@ fn problem() -> Vec<String> {
 fn idea() -> Vec<String> {
     vec![
         format!(
-            "Count views by *event time*, the time at which they happened. Keep a G-Counter for each \
-             bucket of {WIDTH} s. A window is the sum of {WINDOW} buckets and moves with the newest event. \
-             An event that is more than {LATENESS} bucket late is counted separately: it is not lost, and \
-             it does not change a window that was already reported. The memory is a fixed number of \
-             buckets."
+            "Count views by *event time*, the time at which they happened. Keep a G-Counter for each bucket \
+             of {WIDTH} s. A window is the sum of {WINDOW} buckets and moves with the newest event. An \
+             event that is more than {LATENESS} bucket late is counted separately: it is not lost, and it \
+             does not change a window that was already reported. Memory use is a fixed number of buckets."
         ),
         "A node must also recognize a repeated report. Each report therefore contains the reporter and a \
          number, so clients can retry as often as they need."

@@ -38,7 +38,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     Ok(Report {
         problem: vec![
             "A transaction is a group of reads and writes that belong together, such as: read both \
-             accounts, and take money from one of them if the sum allows it. Programmers think of \
+             accounts, and take money from one of them if the total covers it. Programmers think of \
              transactions as if they ran one after the other. Databases that promise this are called \
              *serializable*. Many do not promise it, because it costs time."
                 .into(),
@@ -96,21 +96,22 @@ fn models_differ(rates: &[[Rate; 3]]) -> Vec<Claim> {
 /// The idea.
 fn idea() -> Vec<String> {
     vec![
-        "How can a test know whether an order exists? It writes each value only once, so every read tells \
-         which write it saw. Hence three rules. If B read what A wrote, A comes first. If B replaced what A \
-         wrote, A comes first. If A read a value that B replaced, A did not see B, so again A comes first."
+        "How can a test know whether an order exists? It writes each value only once, so every read reveals \
+         which write it saw. That gives three rules. If B read what A wrote, A comes first. If B replaced \
+         what A wrote, A comes first. If A read a value that B replaced, A did not see B, so again A comes \
+         first."
             .into(),
-        "Draw an arrow for each rule. If the arrows form a circle, there is no order: A has to come before \
-         B, and B before A. Such a *cycle* proves that the database is not serializable, and its arrows \
-         show why. In the run above, each of the transactions missed what the other one wrote."
+        "Draw an arrow for each rule. If the arrows form a loop, there is no order: A has to come before B, \
+         and B before A. Such a *cycle* proves that the database is not serializable, and its arrows show \
+         why. In the run above, each of the transactions missed what the other one wrote."
             .into(),
-        "Weaker models allow some cycles. *Read committed* forbids only the worst: nobody sees writes of a \
-         transaction that failed, or only the first half of its writes to a key. *Strict* serializability \
+        "Weaker models allow some cycles. *Read committed* forbids only the worst: nobody sees the writes \
+         of an aborted transaction, or an intermediate value of any transaction. *Strict* serializability \
          forbids more: a transaction that begins after another has ended also comes later in the order."
             .into(),
         "To forbid all cycles, the nodes have to agree on one order. The node below keeps all registers in \
-         one value of a shared store. It computes the new value, and stores it only if the old one is still \
-         there. Otherwise another transaction came first, and it starts again."
+         one value of a shared store. It computes the new value, and stores it by compare-and-swap. If that \
+         fails, another transaction came first, and the node retries."
             .into(),
     ]
 }
@@ -118,8 +119,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The skeleton executes the operations of a transaction one by one, so that others see half of it. \
-            Make its transactions strictly serializable."
+        task: "The skeleton executes the operations of a transaction one by one, so others can see it half \
+               done. Make its transactions strictly serializable."
             .into(),
         judge: "-w txn-rw-register --node-count 3 --rate 50 --time-limit 5",
     }
@@ -136,8 +137,9 @@ fn questions(contest: &Contest, rates: &[[Rate; 3]]) -> Vec<Question> {
         Question::new(
             "What does a transaction cost if it has to be serializable?",
             format!(
-                "Here {} messages between servers instead of {}, and a wait for the store, which must be \
-                 reachable. The cheaper node answers at once, even if it is cut off from all others.",
+                "Here it costs {} messages between servers instead of {}, plus a wait for the store, which \
+                 must be reachable. The cheaper node answers at once, even if it is cut off from all \
+                 others.",
                 messages(&contest.remedy.found),
                 messages(&contest.failing.found)
             ),
@@ -145,8 +147,8 @@ fn questions(contest: &Contest, rates: &[[Rate; 3]]) -> Vec<Question> {
         Question::new(
             "A database is serializable. Can a read return old data?",
             format!(
-                "Yes. Serializable means that some order explains everything, and a read may stand early in \
-                 it. `stale-txn` failed {} of the tests for `serializable`, and {} for \
+                "Yes. Serializable means that some order explains everything, and a read may be placed \
+                 early in it. `stale-txn` failed {} of the tests for `serializable`, and {} for \
                  `strict-serializable`.",
                 percent(1, 1),
                 percent(1, 0)

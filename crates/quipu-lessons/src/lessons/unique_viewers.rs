@@ -120,14 +120,14 @@ fn problem() -> Vec<String> {
 fn idea() -> Vec<String> {
     vec![
         "Distinct viewers form a set, and sets can be merged by union. But a set of all viewers is large, \
-         and counts cannot be merged. HyperLogLog hashes each viewer and divides the hashes into some \
-         thousand groups. For each group, a register keeps the largest number of leading zeros. Many \
+         and counts cannot be merged. HyperLogLog hashes each viewer and divides the hashes into a few \
+         thousand buckets. For each bucket, a register keeps the largest number of leading zeros. Many \
          leading zeros are rare, so the registers give an estimate of the number of distinct viewers. The \
          merge is a maximum per register: commutative, associative and idempotent. The result is the same \
          as if one node had seen all viewers."
             .into(),
         "The result is an estimate, not an exact count. The registers do not contain the list of viewers, \
-         and they cannot give the intersection of two audiences. Somebody who knows the hash function can \
+         and they cannot give the intersection of two audiences. Anyone who knows the hash function can \
          choose viewers that inflate the count. Use a hash with a secret key where this matters."
             .into(),
     ]
@@ -136,8 +136,8 @@ fn idea() -> Vec<String> {
 /// The exercise.
 fn exercise() -> Exercise {
     Exercise {
-        task: "The test has no workload for sketches, but it can check the union. Write a set that only \
-            grows, with `add {element}` and `read`. Start from the skeleton and leave out `remove`."
+        task: "The test has no workload for sketches, but it can check the union. Write a grow-only set, \
+               with `add {element}` and `read`. Start from the skeleton and leave out `remove`."
             .into(),
         judge: "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }

@@ -58,7 +58,7 @@ impl Waiting {
                 let reply = self.counts.request(Request::Read);
                 cx.reply(from, reply);
             } else if cx.now() >= give_up {
-                let text = "your last write is not known here yet";
+                let text = "this node has not received your last write yet";
                 cx.reply(from, Reply::error(ErrorKind::TemporarilyUnavailable, text));
             } else {
                 self.waiting.push((from, token, give_up));

@@ -65,7 +65,7 @@ pub(super) fn story(order: usize, typing: Typing) -> Story {
     sketch.asks(1, &format!("type {other}"), way);
     sketch.cross((0, &one), (1, &other));
     if runs(&text) > 2 {
-        sketch.asks_wrongly(1, "read", &text, "the letters of two words are mixed");
+        sketch.asks_wrongly(1, "read", &text, "the letters of two words are interleaved");
     } else {
         sketch.asks(1, "read", &text);
         sketch.note("Result: both words stay together.");
