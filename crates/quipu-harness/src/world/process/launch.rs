@@ -55,6 +55,11 @@ impl Launch {
             LaunchError { program: self.program.clone(), problem }
         })
     }
+
+    /// The program's full path, and its arguments.
+    pub(crate) fn into_parts(self) -> (PathBuf, Vec<String>) {
+        (self.program, self.arguments)
+    }
 }
 
 /// The full path of an executable file.
