@@ -1,0 +1,217 @@
+//! Turns the user's program into a command that speaks the lock-step protocol.
+//!
+//! | program | host |
+//! |---|---|
+//! | Go: source, or a binary whose source still exists | built for WASI, then as below |
+//! | a WebAssembly module for WASI preview 1 | `js/wasi.cjs` in the user's Node |
+//! | JavaScript | Node, with `js/shim.cjs` preloaded |
+//! | Python | Python, with `python/sitecustomize.py` preloaded |
+//! | a binary built on `quipu-maelstrom` | the program itself |
+//!
+//! The files in `js` and `python` are embedded, and are written to the user's cache directory on first use.
+
+mod cache;
+mod detect;
+mod go;
+mod go_overlay;
+#[cfg(test)]
+mod tests;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fmt, fs, io};
+
+use cache::Cache;
+use detect::{Kind, Language};
+
+use crate::world::process::{Launch, LaunchError};
+
+macro_rules! embed {
+    ($directory:literal: $($name:literal),+) => {
+        &[$(($name, include_str!(concat!("runtime/", $directory, "/", $name)))),+]
+    };
+}
+
+const JAVASCRIPT_FILES: &[(&str, &str)] =
+    embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
+
+const PYTHON_FILES: &[(&str, &str)] = embed!("python":
+    "sitecustomize.py", "quipu_link.py", "quipu_scheduler.py", "quipu_threads.py", "quipu_streams.py",
+    "quipu_globals.py"
+);
+
+/// V8's options for the WASI host: 512 MiB of memory, and a stack of 4 MB for deep recursion.
+const WASI_OPTIONS: [&str; 2] = ["--wasm-max-mem-pages=8192", "--stack-size=4000"];
+
+/// The means to start a program in lock step.
+#[derive(Clone, Debug)]
+pub struct Runtime {
+    executable: PathBuf,
+    arguments: Vec<OsString>,
+    variables: Vec<(&'static str, OsString)>,
+    description: String,
+    fingerprint: u64,
+    is_reusable: bool,
+}
+
+impl Runtime {
+    /// Recognizes a program as the user named it, and builds it if necessary. `note` receives lines of progress
+    /// and warnings.
+    ///
+    /// # Errors
+    /// If the program cannot run in virtual time, does not compile, or needs a tool that is not installed.
+    pub fn prepare(
+        program: &Path,
+        arguments: &[String],
+        note: &mut dyn FnMut(&str),
+    ) -> Result<Self, RuntimeError> {
+        Self::prepare_in(&Cache::of_user(), program, arguments, note)
+    }
+
+    fn prepare_in(
+        cache: &Cache,
+        program: &Path,
+        arguments: &[String],
+        note: &mut dyn FnMut(&str),
+    ) -> Result<Self, RuntimeError> {
+        match detect::detect(program, arguments, note)? {
+            Kind::Go { source, arguments } => {
+                let (module, version) = go::build(cache, &source, note)?;
+                Self::wasi(cache, &module, arguments, &format!("Go {version}, built for WASI"))
+            }
+            Kind::Wasi(module) => Self::wasi(cache, &module, arguments.to_vec(), "WASI"),
+            Kind::Script { language, launch, main } => {
+                let fingerprint = main.map_or(Ok(0), |main| fingerprint_of(&main))?;
+                match language {
+                    Language::JavaScript => Self::javascript(cache, launch, fingerprint),
+                    Language::Python => Self::python(cache, launch, fingerprint),
+                }
+            }
+            Kind::Native(launch) => {
+                let mut runtime = Self::new(launch, "Rust", 0);
+                runtime.fingerprint = fingerprint_of(&runtime.executable)?;
+                runtime.variables.push((detect::LOCK_STEP_VARIABLE, "1".into()));
+                Ok(runtime)
+            }
+        }
+    }
+
+    fn new(launch: Launch, description: &str, fingerprint: u64) -> Self {
+        let (executable, arguments) = launch.into_parts();
+        Self {
+            executable,
+            arguments: arguments.into_iter().map(OsString::from).collect(),
+            variables: Vec::new(),
+            description: description.to_owned(),
+            fingerprint,
+            is_reusable: false,
+        }
+    }
+
+    fn wasi(cache: &Cache, module: &Path, arguments: Vec<String>, name: &str) -> Result<Self, RuntimeError> {
+        let node = tool("node", "Node.js 18 or later, which runs the WebAssembly module", &[])?;
+        let mut runtime = Self::new(node, name, fingerprint_of(module)?);
+        runtime.arguments.extend(WASI_OPTIONS.map(OsString::from));
+        runtime.arguments.push(cache.unpack(JAVASCRIPT_FILES)?.join("wasi.cjs").into());
+        runtime.arguments.push(module.into());
+        runtime.arguments.extend(arguments.into_iter().map(OsString::from));
+        runtime.is_reusable = true;
+        Ok(runtime)
+    }
+
+    fn javascript(cache: &Cache, launch: Launch, fingerprint: u64) -> Result<Self, RuntimeError> {
+        let shim = cache.unpack(JAVASCRIPT_FILES)?.join("shim.cjs");
+        let quoted = shim.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
+        let options = format!("--max-old-space-size=512 --require \"{quoted}\"");
+        let mut runtime = Self::new(launch, "JavaScript", fingerprint);
+        runtime.prepend("NODE_OPTIONS", options.into(), " ");
+        // With one thread, asynchronous file operations complete in the order of their calls.
+        runtime.variables.push(("UV_THREADPOOL_SIZE", "1".into()));
+        Ok(runtime)
+    }
+
+    fn python(cache: &Cache, launch: Launch, fingerprint: u64) -> Result<Self, RuntimeError> {
+        let mut runtime = Self::new(launch, "Python", fingerprint);
+        runtime.prepend("PYTHONPATH", cache.unpack(PYTHON_FILES)?.into(), ":");
+        Ok(runtime)
+    }
+
+    /// Sets a variable to `value`, followed by the user's own value.
+    fn prepend(&mut self, name: &'static str, mut value: OsString, separator: &str) {
+        if let Some(own) = env::var_os(name).filter(|own| !own.is_empty()) {
+            value.push(separator);
+            value.push(own);
+        }
+        self.variables.push((name, value));
+    }
+
+    /// Returns the command that starts a host. `seed` is the seed of its first `start`.
+    pub fn command(&self, seed: u64) -> Command {
+        let mut command = Command::new(&self.executable);
+        command.args(&self.arguments);
+        for (name, value) in &self.variables {
+            command.env(name, value);
+        }
+        if !self.is_reusable {
+            // Python fixes the hashes of strings before any shim can run.
+            command.env("PYTHONHASHSEED", (seed % u64::from(u32::MAX)).to_string());
+        }
+        command
+    }
+
+    /// True if a host accepts another `start` after any complete answer.
+    pub const fn is_reusable(&self) -> bool {
+        self.is_reusable
+    }
+
+    /// The language and the way it runs, such as `Go 1.26.3, built for WASI`.
+    pub fn description(&self) -> &str {
+        &self.description
+    }
+
+    /// A hash of the module, the binary or the main script. A seed repeats only while the program is the same.
+    pub const fn fingerprint(&self) -> u64 {
+        self.fingerprint
+    }
+}
+
+/// Finds a program that virtual time needs. `what` describes it in the error.
+fn tool(name: &str, what: &str, arguments: &[String]) -> Result<Launch, RuntimeError> {
+    // Only the PATH counts: a file named `node` in the current directory is probably the user's program.
+    let path = env::var_os("PATH").unwrap_or_default();
+    let found = env::split_paths(&path).find_map(|dir| Launch::new(&dir.join(name), arguments.to_vec()).ok());
+    found.ok_or_else(|| RuntimeError(format!("`{name}` is not on the PATH; install {what}")))
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, RuntimeError> {
+    fs::read(path).map_err(|error| RuntimeError::io("read", path, &error))
+}
+
+fn fingerprint_of(path: &Path) -> Result<u64, RuntimeError> {
+    Ok(cache::hash(&read(path)?))
+}
+
+/// The reason why a program cannot be prepared for virtual time, and the remedy. It may have several lines.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuntimeError(String);
+
+impl RuntimeError {
+    fn io(verb: &str, path: &Path, error: &io::Error) -> Self {
+        Self(format!("cannot {verb} `{}`: {error}", path.display()))
+    }
+}
+
+impl From<LaunchError> for RuntimeError {
+    fn from(error: LaunchError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl fmt::Display for RuntimeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for RuntimeError {}

@@ -1,0 +1,66 @@
+//! The directory for unpacked hosts and built modules. It can be deleted between runs.
+//!
+//! Several `quipu` processes may use it at once. Names therefore contain a hash of the content, and files appear
+//! by renaming.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{env, fs, io, process};
+
+use super::RuntimeError;
+
+/// The cache directory.
+#[derive(Debug)]
+pub(super) struct Cache(pub(super) Option<PathBuf>);
+
+impl Cache {
+    /// Returns `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
+    pub(super) fn of_user() -> Self {
+        let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        Self(configured.or_else(|| Some(env::home_dir()?.join(".cache"))).map(|base| base.join("quipu")))
+    }
+
+    /// Creates the subdirectory for a key, and returns its path.
+    pub(super) fn directory(&self, kind: &str, key: u64) -> Result<PathBuf, RuntimeError> {
+        let missing = || RuntimeError("there is no home directory for a cache; set XDG_CACHE_HOME".into());
+        let directory = self.0.as_ref().ok_or_else(missing)?.join(kind).join(format!("{key:016x}"));
+        fs::create_dir_all(&directory).map_err(|error| unwritable(&directory, &error))?;
+        Ok(directory)
+    }
+
+    /// Writes files, given by name and text, to a directory of their own. Returns the directory.
+    pub(super) fn unpack(&self, files: &[(&str, &str)]) -> Result<PathBuf, RuntimeError> {
+        let key = files.iter().fold(0_u64, |key, (_, text)| key.rotate_left(7) ^ hash(text.as_bytes()));
+        let directory = self.directory("hosts", key)?;
+        for (name, text) in files {
+            let path = directory.join(name);
+            if fs::read(&path).ok().as_deref() != Some(text.as_bytes()) {
+                write(&path, text.as_bytes())?;
+            }
+        }
+        Ok(directory)
+    }
+}
+
+/// Replaces a file atomically.
+pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
+    static WRITES: AtomicU64 = AtomicU64::new(0);
+    let temporary =
+        path.with_extension(format!("{}-{}", process::id(), WRITES.fetch_add(1, Ordering::Relaxed)));
+    let written = fs::write(&temporary, bytes).and_then(|()| fs::rename(&temporary, path));
+    written.map_err(|error| unwritable(path, &error))
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> RuntimeError {
+    RuntimeError(format!(
+        "{}; set XDG_CACHE_HOME to another directory",
+        RuntimeError::io("write", path, error)
+    ))
+}
+
+/// 64-bit FNV-1a. Saved runs contain this hash, so it must not change.
+pub(super) fn hash(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+}

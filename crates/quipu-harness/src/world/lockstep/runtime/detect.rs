@@ -1,0 +1,206 @@
+//! Recognizes the language of the program that `--bin` names.
+
+use std::path::{Path, PathBuf, absolute};
+
+use super::go::Source;
+use super::{RuntimeError, read, tool};
+use crate::world::process::Launch;
+
+/// The variable that tells a native program to speak the protocol. A binary that contains the name supports it.
+pub(super) const LOCK_STEP_VARIABLE: &str = "QUIPU_LOCK_STEP";
+
+/// The magic number and version of a core WebAssembly module. Components have another version.
+const WASM_HEADER: &[u8] = b"\0asm\x01\0\0\0";
+
+/// A recognized program.
+#[derive(Debug)]
+pub(super) enum Kind {
+    /// Go source, and the arguments for the program.
+    Go { source: Source, arguments: Vec<String> },
+    /// A WebAssembly module, by its full path.
+    Wasi(PathBuf),
+    /// A command that starts an interpreter. `main` is the script, if the command names one.
+    Script { language: Language, launch: Launch, main: Option<PathBuf> },
+    /// A binary that speaks the protocol itself.
+    Native(Launch),
+}
+
+/// A language with a shim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Language {
+    JavaScript,
+    Python,
+}
+
+impl Language {
+    /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
+    fn of_interpreter(command: &str) -> Option<Self> {
+        match file_name(command).trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.') {
+            "node" | "nodejs" => Some(Self::JavaScript),
+            "python" | "uv" => Some(Self::Python),
+            _ => None,
+        }
+    }
+
+    fn of_extension(path: &Path) -> Option<Self> {
+        match path.extension()?.to_str()? {
+            "js" | "mjs" | "cjs" | "ts" | "mts" | "cts" => Some(Self::JavaScript),
+            "py" => Some(Self::Python),
+            _ => None,
+        }
+    }
+
+    /// Finds the default interpreter, for a script that cannot be executed itself.
+    fn interpreter(self, arguments: &[String]) -> Result<Launch, RuntimeError> {
+        match self {
+            Self::JavaScript => tool("node", "Node.js 18 or later", arguments),
+            Self::Python => tool("python3", "Python 3.9 or later", arguments),
+        }
+    }
+}
+
+/// Recognizes a program with its arguments.
+pub(super) fn detect(
+    program: &Path,
+    arguments: &[String],
+    note: &mut dyn FnMut(&str),
+) -> Result<Kind, RuntimeError> {
+    if let Some(kind) = interpreter_command(program, arguments)? {
+        return Ok(kind);
+    }
+    let go = |source| Kind::Go { source, arguments: arguments.to_vec() };
+    let launch = Launch::new(program, arguments.to_vec());
+    let path = match &launch {
+        _ if program.is_file() => {
+            absolute(program).map_err(|error| RuntimeError::io("find", program, &error))?
+        }
+        _ if program.is_dir() => return Source::of_path(program).map(go),
+        Ok(launch) => launch.clone().into_parts().0,
+        Err(error) => return Err(error.clone().into()),
+    };
+    if path.extension().is_some_and(|extension| extension == "go") || path.ends_with("go.mod") {
+        return Source::of_path(&path).map(go);
+    }
+    let bytes = read(&path)?;
+    if bytes.starts_with(WASM_HEADER) {
+        return Ok(Kind::Wasi(path));
+    }
+    if bytes.starts_with(&WASM_HEADER[..4]) {
+        return Err(unsupported(program, "it is not a module for WASI preview 1", "Build it for wasip1"));
+    }
+    let is_text = !bytes.iter().take(512).any(|byte| *byte == 0);
+    if is_text {
+        return script(program, path, &String::from_utf8_lossy(&bytes), arguments);
+    }
+    if find(&bytes, LOCK_STEP_VARIABLE.as_bytes()).is_some() {
+        return Ok(Kind::Native(launch?));
+    }
+    match Source::of_binary(&path, &bytes, note) {
+        Some(source) => source.map(go),
+        None => Err(unsupported(program, "it is a native binary, which reads the real clock", SUPPORTED)),
+    }
+}
+
+const SUPPORTED: &str = "Virtual time runs Go source, JavaScript for Node, Python, a .wasm file for WASI, and Rust \
+                         programs built on quipu-maelstrom. Name one of these";
+
+fn unsupported(program: &Path, cause: &str, remedy: &str) -> RuntimeError {
+    let program = program.display();
+    RuntimeError(format!(
+        "`{program}` cannot run in virtual time: {cause}.\n{remedy}, or leave out --virtual."
+    ))
+}
+
+/// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`.
+fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Kind>, RuntimeError> {
+    let name = program.to_string_lossy();
+    if let ("go", [run, package, rest @ ..]) = (file_name(&name), arguments)
+        && run == "run"
+    {
+        return Ok(Some(Kind::Go { source: Source::of_path(Path::new(package))?, arguments: rest.to_vec() }));
+    }
+    let Some(language) = Language::of_interpreter(&name) else { return Ok(None) };
+    let is_script = |path: &PathBuf| path.is_file() || Language::of_extension(path).is_some();
+    let main = arguments.iter().map(PathBuf::from).find(is_script);
+    // The user's own program may be called `node` too.
+    let is_in_current_directory = program.is_relative() && program.is_file();
+    if main.is_none() && (arguments.is_empty() || is_in_current_directory && language == Language::JavaScript)
+    {
+        return Ok(None);
+    }
+    check_options(program, language, &mut arguments.iter().map(String::as_str))?;
+    Ok(Some(Kind::Script { language, launch: Launch::new(program, arguments.to_vec())?, main }))
+}
+
+/// Recognizes a text file by its shebang, or else by its extension.
+fn script(program: &Path, path: PathBuf, text: &str, arguments: &[String]) -> Result<Kind, RuntimeError> {
+    let shebang = text.lines().next().and_then(|line| line.strip_prefix("#!"));
+    let language = match shebang.map(|shebang| interpreter_line(shebang, text)) {
+        Some(line) => {
+            let mut words = command_words(line);
+            let interpreter = words.next().unwrap_or_default();
+            let cause = || format!("it is a script that runs `{interpreter}`");
+            let language = Language::of_interpreter(interpreter)
+                .ok_or_else(|| unsupported(program, &cause(), SUPPORTED))?;
+            check_options(program, language, &mut words)?;
+            language
+        }
+        None => Language::of_extension(&path).ok_or_else(|| {
+            unsupported(program, "its name and first line show no known language", SUPPORTED)
+        })?,
+    };
+    let launch = match Launch::new(&path, arguments.to_vec()) {
+        Ok(launch) if shebang.is_some() => launch,
+        Err(error) if shebang.is_some_and(is_shell) => return Err(error.into()),
+        _ => language.interpreter(&[&[path.to_string_lossy().into_owned()], arguments].concat())?,
+    };
+    Ok(Kind::Script { language, launch, main: Some(path) })
+}
+
+/// Returns the line that starts the interpreter: the shebang, or the last command of a shell script.
+fn interpreter_line<'a>(shebang: &'a str, text: &'a str) -> &'a str {
+    let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#');
+    let last_command = text.lines().map(str::trim).rfind(is_command);
+    last_command.filter(|_| is_shell(shebang)).unwrap_or(shebang)
+}
+
+fn is_shell(shebang: &str) -> bool {
+    command_words(shebang)
+        .next()
+        .is_some_and(|word| matches!(file_name(word), "sh" | "bash" | "dash" | "zsh"))
+}
+
+/// Splits a command line into words, starting at the program. Skips `exec`, `env` and assignments.
+fn command_words(line: &str) -> impl Iterator<Item = &str> {
+    let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
+    words.skip_while(|word| matches!(file_name(word), "exec" | "env" | "-S") || word.contains('='))
+}
+
+/// Rejects the options with which Python would ignore the shim.
+fn check_options(
+    program: &Path,
+    language: Language,
+    words: &mut dyn Iterator<Item = &str>,
+) -> Result<(), RuntimeError> {
+    let mut options = words.take_while(|word| word.starts_with('-'));
+    let isolates = |option: &&str| {
+        let flags = option.split(['W', 'X', 'c', 'm']).next().unwrap_or_default();
+        !option.starts_with("--") && flags.contains(['I', 'E', 'S'])
+    };
+    match options.find(isolates) {
+        Some(option) if language == Language::Python => {
+            let cause = format!("with the option {option}, Python does not load Quipu's shim");
+            Err(unsupported(program, &cause, "Remove the option"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Returns the position of the first occurrence of `needle`, which must not be empty.
+pub(super) fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    bytes.windows(needle.len()).position(|window| window[0] == needle[0] && window == needle)
+}

@@ -1,0 +1,271 @@
+//! Finds the source of a Go program and builds it for WASI.
+//!
+//! Go's own build cache makes a repeated build fast, and knows when a dependency has changed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime};
+
+use super::cache::{self, Cache};
+use super::detect::find;
+use super::{RuntimeError, go_overlay, read, tool};
+
+/// The marker of the build information in every Go binary.
+const BUILD_INFO: &[u8] = b"\xff Go buildinf:";
+
+/// The first minor version of Go with the target `wasip1`.
+const MINOR_VERSION_MIN: u32 = 21;
+
+/// A build of an earlier version of the source is deleted after this time without use.
+const UNUSED_BUILD_LIFETIME: Duration = Duration::from_hours(24);
+
+/// The source of a program.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// The full path of the file with `func main`.
+    pub(super) main: PathBuf,
+    /// Build tags, separated by commas.
+    tags: String,
+}
+
+impl Source {
+    /// Finds the program in a Go file, or in a directory and its subdirectories.
+    pub(super) fn of_path(path: &Path) -> Result<Self, RuntimeError> {
+        let full = fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, &error))?;
+        let mut mains = Vec::new();
+        if full.is_file() && is_main(&full) {
+            mains.push(full.clone());
+        } else {
+            find_mains(if full.is_dir() { &full } else { parent(&full) }, 3, &mut mains);
+        }
+        let shown = path.display();
+        match &mains[..] {
+            [main] => Ok(Self { main: main.clone(), tags: String::new() }),
+            [] => Err(RuntimeError(format!(
+                "`{shown}` contains no Go program (no `func main`). For another language, name the program's file."
+            ))),
+            _ => {
+                let base = if full.is_dir() { path } else { parent(path) };
+                let root = if full.is_dir() { &full } else { parent(&full) };
+                let mut message = format!("`{shown}` contains several Go programs. Name one of them:");
+                for main in &mains {
+                    message += "\n    ";
+                    message += &base.join(main.strip_prefix(root).unwrap_or(main)).to_string_lossy();
+                }
+                Err(RuntimeError(message))
+            }
+        }
+    }
+
+    /// Finds the source of a native binary, through the file names that Go records for stack traces. Returns
+    /// `None` if the binary was not built by Go.
+    pub(super) fn of_binary(
+        path: &Path,
+        bytes: &[u8],
+        note: &mut dyn FnMut(&str),
+    ) -> Option<Result<Self, RuntimeError>> {
+        let build_info = &bytes[find(bytes, BUILD_INFO)?..];
+        let names =
+            bytes.split(|byte| *byte == 0).filter(|name| name.starts_with(b"/") && name.ends_with(b".go"));
+        let Some(main) =
+            names.filter_map(|name| str::from_utf8(name).ok()).map(Path::new).find(|file| is_main(file))
+        else {
+            return Some(Err(RuntimeError(format!(
+                "`{}` is a native Go binary, and its source was not found (moved, or built with -trimpath).\n\
+                 Virtual time builds the source for WASI, so give --bin the source directory.",
+                path.display()
+            ))));
+        };
+        if modified(main) > modified(path) {
+            let (main, path) = (main.display(), path.display());
+            note(&format!("warning: {main} is newer than {path}; virtual time runs the source"));
+        }
+        let tags = build_setting(build_info, b"\nbuild\t-tags=").unwrap_or_default();
+        Some(Ok(Self { main: main.to_path_buf(), tags: tags.to_owned() }))
+    }
+
+    /// Returns the arguments of `go build` that may name the program, best first.
+    ///
+    /// Some people keep several programs in one directory, or have no module. Both need a list of files.
+    fn targets(&self) -> Vec<Vec<PathBuf>> {
+        let mut files = go_files(parent(&self.main));
+        let count = files.len();
+        files.retain(|file| *file == self.main || !is_main(file));
+        let is_in_module = self.main.ancestors().any(|directory| directory.join("go.mod").is_file());
+        let mut targets = Vec::new();
+        if is_in_module && files.len() == count {
+            targets.push(vec![PathBuf::from(".")]);
+        } else if files.len() > 1 {
+            targets.push(files);
+        }
+        targets.push(vec![self.main.clone()]);
+        targets
+    }
+}
+
+/// Returns the rest of the line that starts with `key` in a binary's build information.
+fn build_setting<'a>(build_info: &'a [u8], key: &[u8]) -> Option<&'a str> {
+    let rest = &build_info[find(build_info, key)? + key.len()..];
+    str::from_utf8(&rest[..find(rest, b"\n")?]).ok()
+}
+
+/// Collects the files with `func main` in a directory. If it has none, searches `depth` levels below it.
+fn find_mains(directory: &Path, depth: u32, mains: &mut Vec<PathBuf>) {
+    let before = mains.len();
+    mains.extend(go_files(directory).into_iter().filter(|file| is_main(file)));
+    if mains.len() == before && depth > 0 {
+        for child in entries(directory) {
+            if child.is_dir()
+                && !["vendor", "testdata", "node_modules"].iter().any(|name| child.ends_with(name))
+            {
+                find_mains(&child, depth - 1, mains);
+            }
+        }
+    }
+}
+
+fn go_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = entries(directory);
+    files.retain(|file| {
+        file.extension().is_some_and(|extension| extension == "go")
+            && !file.to_string_lossy().ends_with("_test.go")
+    });
+    files
+}
+
+/// Lists a directory in sorted order, without the names that Go ignores.
+fn entries(directory: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if !entry.file_name().to_string_lossy().starts_with(['.', '_']) {
+            let path = entry.path();
+            paths.insert(paths.partition_point(|other| *other < path), path);
+        }
+    }
+    paths
+}
+
+fn is_main(file: &Path) -> bool {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
+    has("package main") && (has("func main(") || has("func main ("))
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
+}
+
+/// Builds a program. Returns the module's path and Go's version.
+pub(super) fn build(
+    cache: &Cache,
+    source: &Source,
+    note: &mut dyn FnMut(&str),
+) -> Result<(PathBuf, String), RuntimeError> {
+    let toolchain = Toolchain::find(cache, parent(&source.main))?;
+    let overlay = go_overlay::write(cache, &toolchain.root, &toolchain.version, note)?;
+    let directory = cache.directory("go", cache::hash(source.main.as_os_str().as_encoded_bytes()))?;
+    let output = directory.join("latest");
+    let remark = if output.exists() { "" } else { " (the first build can take a minute)" };
+    note(&format!("Building {} for WASI{remark}", source.main.display()));
+
+    // The tag `appengine` selects portable code in libraries such as logrus, which do not know WASI.
+    let tags = format!("-tags=appengine,{},{}", toolchain.tags, source.tags);
+    let mut first_error = None;
+    for target in source.targets() {
+        let mut command = toolchain.command(parent(&source.main));
+        // Without paths and commit ids, the same source gives the same module everywhere.
+        command.args(["build", "-trimpath", "-buildvcs=false", &tags, "-overlay"]).arg(&overlay);
+        match run(command.arg("-o").arg(&output).args(target)) {
+            Ok(_) => return Ok((keep(&output)?, toolchain.version)),
+            Err(printed) => first_error = first_error.or(Some(printed)),
+        }
+    }
+    Err(RuntimeError(format!(
+        "`{}` does not build for WASI (GOOS=wasip1 GOARCH=wasm go build):\n{}\n\
+         If it builds natively, it uses code that WASI lacks: replace that code, or leave out --virtual.",
+        source.main.display(),
+        first_error.unwrap_or_default()
+    )))
+}
+
+/// Copies a module to a name that later builds leave alone, because a run starts hosts until it ends.
+fn keep(output: &Path) -> Result<PathBuf, RuntimeError> {
+    let bytes = read(output)?;
+    let module = output.with_file_name(format!("{:016x}.wasm", cache::hash(&bytes)));
+    cache::write(&module, &bytes)?;
+    let expiry = modified(&module).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
+    for old in entries(parent(output)).iter().filter(|file| *file != output && modified(file) < expiry) {
+        // A file that remains only takes space.
+        let _ = fs::remove_file(old);
+    }
+    Ok(module)
+}
+
+/// The Go installation that a module selects.
+struct Toolchain {
+    go: PathBuf,
+    root: PathBuf,
+    /// The version without its prefix, such as `1.26.3`.
+    version: String,
+    /// The build tags in the user's `GOFLAGS`, which `-tags` would override.
+    tags: String,
+    is_downloaded: bool,
+}
+
+impl Toolchain {
+    fn find(cache: &Cache, directory: &Path) -> Result<Self, RuntimeError> {
+        let go = tool("go", "Go 1.21 or later, which builds the program for WASI", &[])?.into_parts().0;
+        let mut command = Command::new(&go);
+        command.current_dir(directory).args(["env", "GOFLAGS", "GOMODCACHE", "GOROOT", "GOVERSION"]);
+        let printed =
+            run(&mut command).map_err(|printed| RuntimeError(format!("`go env` failed:\n{printed}")))?;
+        let mut lines = printed.lines();
+        let [flags, modules, root, version] = [(); 4].map(|()| lines.next().unwrap_or_default());
+        let version = version.split(' ').next().unwrap_or_default().trim_start_matches("go");
+        let minor = version.split(|letter: char| !letter.is_ascii_digit()).nth(1);
+        if minor.and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor < MINOR_VERSION_MIN) {
+            return Err(RuntimeError(format!(
+                "Go {version} cannot build for WASI; install Go 1.21 or later"
+            )));
+        }
+        let tags = flags.split(' ').find_map(|flag| flag.strip_prefix("-tags=")).unwrap_or_default();
+        let is_downloaded = !modules.is_empty() && Path::new(root).starts_with(modules);
+        let mut toolchain =
+            Self { go, root: root.into(), version: version.into(), tags: tags.into(), is_downloaded };
+        if is_downloaded {
+            // Go refuses overlays for files in its module cache, so use the toolchain under another name.
+            toolchain.root = cache.directory("toolchains", cache::hash(root.as_bytes()))?.join("go");
+            toolchain.go = toolchain.root.join("bin/go");
+            if let Err(error) = std::os::unix::fs::symlink(root, &toolchain.root)
+                && !toolchain.root.exists()
+            {
+                return Err(RuntimeError::io("create", &toolchain.root, &error));
+            }
+        }
+        Ok(toolchain)
+    }
+
+    fn command(&self, directory: &Path) -> Command {
+        let mut command = Command::new(&self.go);
+        command.current_dir(directory).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
+        if self.is_downloaded {
+            command.env("GOROOT", &self.root).env("GOTOOLCHAIN", "local");
+        }
+        command
+    }
+}
+
+/// Runs a command. Returns its stdout, or its stderr if it fails.
+fn run(command: &mut Command) -> Result<String, String> {
+    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned())
+    }
+}

@@ -1,0 +1,215 @@
+"""Replaces Python's clocks and sources of randomness, and reports calls that would leave the simulation."""
+
+from __future__ import annotations
+
+import _posixsubprocess
+import datetime
+import importlib.machinery
+import itertools
+import os
+import random
+import select
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable
+from types import ModuleType
+from typing import Any
+
+from quipu_link import Link
+from quipu_scheduler import MICROSECOND, MILLISECOND, Scheduler
+from quipu_threads import MEMORY_BYTES_MAX
+
+EPOCH = 1_700_000_000 * 10**9
+"""The wall clock at time zero, in nanoseconds since 1970."""
+UPTIME = 10**9
+"""The monotonic clock at time zero, in nanoseconds."""
+
+AUDITED_ESCAPES = {
+    **dict.fromkeys(["socket.bind", "socket.connect", "socket.sendto"], "opened a socket"),
+    **dict.fromkeys(["socket.getaddrinfo", "socket.gethostbyname"], "looked up a host name"),
+    **dict.fromkeys(
+        ["os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system", "subprocess.Popen"],
+        "started a child process",
+    ),
+}
+NATIVE_EVENT_LOOPS = ("eventlet", "gevent", "trio", "uvloop")
+
+import_patches: dict[str, Callable[[Any], None]] = {}
+"""Patches for modules that take too long to import for every program."""
+
+
+def replace_clocks(scheduler: Scheduler) -> None:
+    link = scheduler.link
+    epoch = EPOCH + link.random.randrange(MILLISECOND)
+
+    def read(origin: int) -> int:
+        scheduler.spend(MICROSECOND)
+        link.now += MICROSECOND
+        return origin + link.now
+
+    def replace(name: str, nanoseconds: Callable[..., int]) -> None:
+        vars(time).update({f"{name}_ns": Builtin(nanoseconds), name: Builtin(lambda *a: nanoseconds(*a) / 1e9)})
+
+    def sleep(seconds: float) -> None:
+        if seconds < 0:
+            raise ValueError("sleep length must be non-negative")
+        scheduler.preempt()
+        scheduler.sleep(seconds)
+
+    replace("time", lambda: read(epoch))
+    replace("clock_gettime", lambda clock: read(epoch if clock == time.CLOCK_REALTIME else UPTIME))
+    for name in ("monotonic", "perf_counter", "process_time", "thread_time"):
+        replace(name, lambda: read(UPTIME))
+    vars(time).update(sleep=Builtin(sleep))
+    vars(signal).update(pause=lambda: scheduler.sleep(None))
+    # These modules have already imported the real clock.
+    vars(threading).update(_time=time.monotonic)
+    vars(sys.modules["queue"]).update(time=time.monotonic)
+    replace_calendar()
+
+
+class Builtin:
+    """Wraps a function so that, like a built-in, it does not become a method when a class stores it."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = function
+
+    def __call__(self, *args: Any) -> Any:
+        return self._function(*args)
+
+
+def replace_calendar() -> None:
+    """Replaces the functions that read the real clock when they are called without a time."""
+    real: Any = vars(time).copy()
+    real_datetime = datetime.datetime
+
+    def defaulting(name: str) -> Builtin:
+        return Builtin(lambda seconds=None: real[name](time.time() if seconds is None else seconds))
+
+    vars(time).update({name: defaulting(name) for name in ("ctime", "gmtime", "localtime")})
+    vars(time).update(
+        asctime=Builtin(lambda moment=None: real["asctime"](moment or time.localtime())),
+        strftime=Builtin(lambda text, moment=None: real["strftime"](text, moment or time.localtime())),
+    )
+
+    class AcceptsOriginal(type):
+        def __instancecheck__(cls, instance: object) -> bool:
+            return type.__instancecheck__(real_datetime if cls is DateTime else cls, instance)
+
+    class DateTime(datetime.datetime, metaclass=AcceptsOriginal):
+        @classmethod
+        def now(cls, tz: datetime.tzinfo | None = None) -> Any:
+            return cls.fromtimestamp(time.time(), tz)
+
+        @classmethod
+        def utcnow(cls) -> Any:
+            return cls.now(datetime.timezone.utc).replace(tzinfo=None)  # noqa: UP017 (Python 3.9)
+
+    # Pickling finds a class by its name.
+    DateTime.__module__ = DateTime.__name__ = DateTime.__qualname__ = "datetime"
+    vars(datetime).update(datetime=DateTime)
+
+
+def replace_randomness(link: Link) -> None:
+    entropy = random.Random(link.random.getrandbits(64))
+    generator: Any = random.Random
+    real_seed, real_kill, real_pid = generator.seed, os.kill, os.getpid()
+    # Programs use the process id as a source of unique ids. This one is above the range of every kernel.
+    pid = entropy.randrange(5_000_000, 10_000_000)
+    address = entropy.getrandbits(48)
+
+    def seed(self: random.Random, a: Any = None, version: int = 2) -> None:
+        real_seed(self, entropy.getrandbits(64) if a is None else a, version)
+
+    generator.seed = seed
+    vars(random).update(seed=vars(random)["_inst"].seed, _urandom=entropy.randbytes)
+    random.seed()
+    vars(os).update(
+        urandom=entropy.randbytes,
+        getrandom=lambda size, flags=0: entropy.randbytes(size),
+        getpid=lambda: pid,
+        kill=lambda target, number: real_kill(real_pid if target == pid else target, number),
+    )
+    import_patches["uuid"] = lambda uuid: vars(uuid).update(_generate_time_safe=None, getnode=lambda: address)
+
+
+def replace_address_hashes() -> None:
+    """Gives threads, futures and tasks a hash that does not depend on their address.
+
+    Functions such as `asyncio.wait` keep them in sets, whose order would differ between two runs of a seed.
+    """
+    numbers = itertools.count()
+
+    def numbered(self: Any) -> int:
+        if not hasattr(self, "_quipu_hash"):
+            self._quipu_hash = next(numbers)
+        return int(self._quipu_hash)
+
+    def patch_asyncio(asyncio: Any) -> None:
+        future = type("Future", (asyncio.Future,), {"__hash__": numbered})
+        asyncio.tasks.Task = type("Task", (asyncio.Task,), {"__hash__": numbered})
+        asyncio.tasks._GatheringFuture.__hash__ = numbered
+        asyncio.BaseEventLoop.create_future = lambda loop: future(loop=loop)
+
+    import_patches["asyncio"] = patch_asyncio
+    import_patches["concurrent.futures"] = lambda futures: setattr(futures.Future, "__hash__", numbered)
+    import_patches["threading"] = lambda module: setattr(module.Thread, "__hash__", numbered)
+
+
+class PatchingFinder:
+    """An import hook that applies `import_patches`."""
+
+    @staticmethod
+    def find_spec(name: str, path: Any, target: ModuleType | None = None) -> Any:
+        spec: Any = importlib.machinery.PathFinder.find_spec(name, path) if name in import_patches else None
+        if spec and spec.loader:
+            execute = spec.loader.exec_module
+
+            def execute_and_patch(module: ModuleType) -> None:
+                execute(module)
+                import_patches[name](module)
+
+            spec.loader.exec_module = execute_and_patch
+        return spec
+
+
+def report_escapes(link: Link) -> None:
+    def audit(event: str, args: tuple[Any, ...]) -> None:
+        if event in AUDITED_ESCAPES:
+            link.escape(f"it {AUDITED_ESCAPES[event]} ({event})")
+        if event == "import" and args[0] in NATIVE_EVENT_LOOPS:
+            link.escape(f"it imports {args[0]}, whose event loop waits on the real clock")
+
+    def forbid(module: ModuleType, name: str, action: str) -> None:
+        if hasattr(module, name):
+            setattr(module, name, lambda *_, **__: link.escape(f"it {action} ({module.__name__}.{name})"))
+
+    def report_memory_error(hook: Callable[..., object]) -> Callable[..., object]:
+        def checked(*args: Any) -> None:
+            if MemoryError in (args[0], getattr(args[0], "exc_type", None)):
+                link.escape(f"it needs more than {MEMORY_BYTES_MAX >> 20} MiB of memory")
+            hook(*args)
+
+        return checked
+
+    sys.addaudithook(audit)
+    forbid(_posixsubprocess, "fork_exec", "started a child process")
+    for name in ("alarm", "setitimer"):
+        forbid(signal, name, "set a timer on the real clock")
+    for name in ("epoll", "kqueue"):
+        forbid(select, name, "waits on the real clock")
+    sys.excepthook = report_memory_error(sys.excepthook)
+    threading.excepthook = report_memory_error(threading.excepthook)
+
+
+def install(scheduler: Scheduler) -> None:
+    replace_clocks(scheduler)
+    replace_randomness(scheduler.link)
+    replace_address_hashes()
+    report_escapes(scheduler.link)
+    for name, patch in import_patches.items():
+        if name in sys.modules:
+            patch(sys.modules[name])
+    sys.meta_path.insert(0, PatchingFinder)

@@ -1,0 +1,37 @@
+"""Runs a Python program in virtual time. Python imports this module at startup, from `PYTHONPATH`."""
+
+import importlib.machinery
+import importlib.util
+import os
+import sys
+
+import quipu_globals
+import quipu_streams
+import quipu_threads
+from quipu_link import Link
+from quipu_scheduler import Scheduler
+
+
+def run_hidden_sitecustomize() -> None:
+    """Runs the installation's own `sitecustomize`, which this one hides. Homebrew sets its paths there."""
+    others = [entry for entry in sys.path if entry != os.path.dirname(__file__)]
+    spec = importlib.machinery.PathFinder.find_spec("sitecustomize", others)
+    if spec and spec.loader:
+        spec.loader.exec_module(importlib.util.module_from_spec(spec))
+
+
+def install() -> None:
+    link = Link()
+    try:
+        scheduler = Scheduler(link)
+        # The globals come first, because they change the hash of threads.
+        quipu_globals.install(scheduler)
+        quipu_threads.install(scheduler)
+        quipu_streams.install(scheduler)
+    except Exception as error:  # noqa: BLE001
+        # Python would print the error and run the program in real time.
+        link.escape(f"Quipu's shim does not support Python {sys.version.split()[0]} ({error!r})")
+
+
+run_hidden_sitecustomize()
+install()
