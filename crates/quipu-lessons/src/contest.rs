@@ -138,7 +138,7 @@ impl Contest {
 }
 
 fn both(failing: &Specimen, remedy: &Specimen, schedule: Failing) -> Result<Shortest, LessonError> {
-    let title = format!("The shortest failing run found of `{}` ({})", failing.label, schedule.kind);
+    let title = format!("The shortest failing run found for `{}` ({})", failing.label, schedule.kind);
     let (told, _) = tell(failing, &schedule, &title)?;
     let title = format!("The same schedule with `{}`", remedy.label);
     let (told_remedy, checked) = tell(remedy, &schedule, &title)?;

@@ -22,6 +22,7 @@ export function lessonPage(name) {
     for (const result of place.querySelectorAll(".so")) result.classList.toggle("good", isRepaired(result));
     // Figures, tables and commands scroll on a small screen. With the focus, they do so by keyboard, too.
     for (const wide of /** @type {NodeListOf<HTMLElement>} */ (place.querySelectorAll(".wide, pre"))) wide.tabIndex = 0;
+    place.querySelectorAll(".wide:has(svg)").forEach(showDecisiveMessage);
     place.removeAttribute("aria-busy");
   };
   fill().catch((error) => {
@@ -34,6 +35,14 @@ export function lessonPage(name) {
     h("h1", {}, lesson.title), h("p", { class: "about" }, sentence(lesson.summary)),
     tasks.length > 0 && h("p", {}, "Write it yourself: ", list(tasks.map((task) => h("a", { href: taskAddress(task.name) }, task.title)))),
     place);
+}
+
+/** Scrolls a diagram that is wider than the screen to the message that goes wrong, or else to its middle.
+ * @param {Element} frame
+ */
+function showDecisiveMessage(frame) {
+  const middle = (/** @type {Element} */ element) => element.getBoundingClientRect().left + element.getBoundingClientRect().width / 2;
+  frame.scrollLeft = middle(frame.querySelector(".message.decisive") ?? frame.querySelector("svg") ?? frame) - middle(frame);
 }
 
 /** @param {string} text */
