@@ -31,13 +31,19 @@ impl Sentence {
 
 /// Describes a run whose trace was recorded.
 pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
-    let mut told = sentences(run.trace.iter());
+    let mut told = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     told.extend(run.faults.iter().map(fault));
     sort::by_key(&mut told, |sentence| sentence.at);
     let mut story = shortened(with_silences(told));
     story.extend(verdict(run, checked).into_iter().map(|text| Sentence::new(None, text)));
     story
+}
+
+/// True for the `init` message of a program and its successful reply, which every run has.
+fn is_init(event: &TraceEvent) -> bool {
+    (event.from.is_client() && event.label.starts_with("init "))
+        || (event.to.is_client() && event.label == "init_ok")
 }
 
 /// Describes a part of a trace, one sentence for each event that adds information.

@@ -24,6 +24,8 @@ pub struct Exploration {
     pub kinds: BTreeMap<&'static str, u64>,
     /// The lowest failing seed.
     pub first_failure: Option<u64>,
+    /// The lowest seed in which a node exited by itself.
+    pub first_crash: Option<u64>,
     /// Final reads with an answer, and the number of them that were wrong.
     pub final_reads: (u64, u64),
     /// Operations, summed over all runs.
@@ -149,6 +151,9 @@ impl Exploration {
                     *self.kinds.entry(kind).or_default() += 1;
                 }
             }
+        }
+        if judged.mistakes.contains(&MistakeKind::Exited) {
+            self.first_crash = Some(self.first_crash.map_or(seed, |first| first.min(seed)));
         }
         self.read_violations += u64::from(judged.checked.reads.iter().any(|check| check.violations > 0));
         self.final_reads.0 += judged.final_reads.0;

@@ -5,6 +5,8 @@
 pub mod explore;
 mod fault_nodes;
 mod nemesis;
+#[cfg(not(target_family = "wasm"))]
+pub mod program;
 mod runner;
 pub mod saved;
 pub mod search;

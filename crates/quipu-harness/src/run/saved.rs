@@ -10,12 +10,12 @@ use crate::history::{Options, Plan, Script};
 /// The file's name in a run's folder.
 pub const FILE_NAME: &str = "run.json";
 
-/// Everything that determines a run of a built-in node.
+/// Everything that determines a run in virtual time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SavedRun {
     /// Version of this format.
     pub version: u32,
-    /// The node and its settings, as command-line arguments.
+    /// The built-in node and its settings, or the program, as command-line arguments.
     pub node_arguments: Vec<String>,
     /// The test's options, seed included.
     pub options: Options,
@@ -24,6 +24,18 @@ pub struct SavedRun {
     pub world_seed: u64,
     /// The operations and faults; `None` if they are drawn from the seed.
     pub script: Option<Script>,
+    /// The user's program; `None` for a built-in node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<SavedProgram>,
+}
+
+/// The user's program in a saved run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedProgram {
+    /// The working directory of the command, to which paths in the node's arguments are relative.
+    pub directory: String,
+    /// The hash of the program's code, in hexadecimal. Other code may produce another run from the same seed.
+    pub hash: String,
 }
 
 /// The current version of the format.

@@ -7,14 +7,17 @@
 //! can be removed. Shrinking therefore starts with few seeds per candidate, which accepts only reductions that fail
 //! often. It tries more seeds when nothing more can be removed that way. A run that is still long after many attempts
 //! is replaced by runs drawn at ever lower rates, because most failures among many operations also occur among few.
+//!
+//! A run of an external program costs a hundred times more, mostly for its operations. Its shrinking therefore begins
+//! with very short runs, and draws longer ones only if none of them fails.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::fault_nodes::{self, nodes_of};
 use super::{simulate, world_seed};
-use crate::check::Validity;
-use crate::history::{Action, Options, Plan, Script, Workload};
+use crate::check::{Checked, Validity};
+use crate::history::{Action, Options, Plan, Run, Script, Workload};
 use crate::maps::SlabMap;
 use crate::sort;
 use crate::workload::same_kind;
@@ -53,6 +56,13 @@ const PATIENCE: u64 = 2500;
 const DRAWS: u64 = 60;
 const FEW: usize = 10;
 
+/// The numbers of operations in the first runs drawn for a program, and the number of draws for each.
+const SHORT_LENGTHS: [u32; 4] = [4, 16, 64, 256];
+const SHORT_DRAWS: u64 = 12;
+
+/// Runs and judges a candidate with a world seed. Returns `None` if the run has no verdict.
+pub type Attempt<'a> = &'a dyn Fn(&Options, &Plan, u64) -> Option<(Run, Checked)>;
+
 /// Shrinks `failing` until no smaller run fails, `budget` runs are used up, or `watch` breaks, which is called for each
 /// run.
 pub fn shrink(
@@ -62,8 +72,8 @@ pub fn shrink(
     watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
 ) -> (Failing, Effort) {
     let at_first = budget.min(PATIENCE);
-    let mut search =
-        Search { best: failing, make, budget: at_first, runs: 0, stopped: false, tries: TRIES[0], watch };
+    let attempt = |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
+    let mut search = Search::new(failing, &attempt, at_first, watch);
     search.drop_all_that_can_be();
     if search.exhausted() {
         search.budget = budget;
@@ -79,9 +89,23 @@ pub fn shrink(
     (search.best, effort)
 }
 
+/// Like [`shrink`], for an external program, which `attempt` runs.
+pub fn shrink_program(
+    failing: Failing,
+    attempt: Attempt<'_>,
+    budget: u64,
+    watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
+) -> (Failing, Effort) {
+    let mut search = Search::new(failing, attempt, budget, watch);
+    search.draw_short();
+    search.drop_all_that_can_be();
+    let effort = search.effort();
+    (search.best, effort)
+}
+
 struct Search<'a> {
     best: Failing,
-    make: &'a MakeNode,
+    attempt: Attempt<'a>,
     budget: u64,
     runs: u64,
     stopped: bool,
@@ -90,34 +114,62 @@ struct Search<'a> {
     watch: &'a mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn new(
+        best: Failing,
+        attempt: Attempt<'a>,
+        budget: u64,
+        watch: &'a mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
+    ) -> Self {
+        Self { best, attempt, budget, runs: 0, stopped: false, tries: TRIES[0], watch }
+    }
+
+    /// Replaces the run by the first short one that fails in the same way. Draws alternate between a low rate, which
+    /// leaves time for faults, and a short burst at the full rate, which keeps operations concurrent.
+    fn draw_short(&mut self) {
+        let options = self.best.options.clone();
+        let half = self.best.script.operations.len() / 2;
+        for length in SHORT_LENGTHS.into_iter().filter(|length| *length as usize <= half) {
+            let rate = f64::from(length) / options.time_limit.max(1) as f64;
+            let sparse = Options { rate, ..options.clone() };
+            let burst = Options { max_operations: Some(length.into()), ..options.clone() };
+            if (1..=SHORT_DRAWS).any(|draw| self.draw(if draw % 2 == 0 { &sparse } else { &burst }, draw)) {
+                return;
+            }
+        }
+    }
+
     /// Replaces the run by one of half the rate that fails in the same way, as long as one is found.
     fn draw_sparser(&mut self) {
         while self.best.script.operations.len() > FEW && self.draw_at(self.best.options.rate / 2.0) {}
     }
 
     fn draw_at(&mut self, rate: f64) -> bool {
-        let seed = self.best.options.seed;
-        for draw in 1..=DRAWS {
-            if self.exhausted() {
-                return false;
-            }
-            self.count_run();
-            let options = Options { rate, seed: seed.wrapping_add(draw), ..self.best.options.clone() };
-            let world_seed = world_seed(options.seed);
-            let Ok((run, checked)) = simulate(&options, &Plan::Random, world_seed, self.make, false) else {
-                continue;
-            };
-            if checked.verdict == Validity::Invalid
-                && let Some(kind) = same_kind(&checked.kinds, self.best.kind)
-            {
-                // The replacement keeps the seed of the original run.
-                let options = Options { seed, ..options };
-                self.best = Failing { options, script: run.script(), world_seed, kind };
-                return true;
-            }
+        let options = Options { rate, ..self.best.options.clone() };
+        (1..=DRAWS).any(|draw| self.draw(&options, draw))
+    }
+
+    /// Draws a random run with another seed, and keeps it if it fails in the same way.
+    fn draw(&mut self, options: &Options, draw: u64) -> bool {
+        let drawn = Options { seed: options.seed.wrapping_add(draw), ..options.clone() };
+        let world_seed = world_seed(drawn.seed);
+        let Some((run, kind)) = self.fails(&drawn, &Plan::Random, world_seed) else { return false };
+        // The replacement keeps the seed of the original run.
+        self.best = Failing { options: options.clone(), script: run.script(), world_seed, kind };
+        true
+    }
+
+    /// Runs a candidate, unless the budget is used up. Returns the run and its kind of failure if it fails in the same
+    /// way.
+    fn fails(&mut self, options: &Options, plan: &Plan, world_seed: u64) -> Option<(Run, &'static str)> {
+        if self.exhausted() {
+            return None;
         }
-        false
+        self.count_run();
+        let (run, checked) = (self.attempt)(options, plan, world_seed)?;
+        let kind =
+            same_kind(&checked.kinds, self.best.kind).filter(|_| checked.verdict == Validity::Invalid)?;
+        Some((run, kind))
     }
 
     fn drop_all_that_can_be(&mut self) {
@@ -144,17 +196,8 @@ impl Search<'_> {
         }
         let plan = Plan::Script(script.clone());
         for attempt in 0..self.tries {
-            if self.exhausted() {
-                return false;
-            }
-            self.count_run();
             let world_seed = self.best.world_seed.wrapping_add(attempt);
-            let Ok((_, checked)) = simulate(&options, &plan, world_seed, self.make, false) else {
-                continue;
-            };
-            if checked.verdict == Validity::Invalid
-                && let Some(kind) = same_kind(&checked.kinds, self.best.kind)
-            {
+            if let Some((_, kind)) = self.fails(&options, &plan, world_seed) {
                 self.best = Failing { options, script, world_seed, kind };
                 return true;
             }

@@ -1,9 +1,11 @@
-//! The worlds that a test runs in: the simulator, child processes, or Redis-compatible servers. The runner does not know
-//! which.
+//! The worlds that a test runs in: the simulator, child processes in real or virtual time, or Redis-compatible servers.
+//! The runner does not know which.
 //!
 //! Imports: `history`.
 
 mod label;
+#[cfg(not(target_family = "wasm"))]
+pub mod lockstep;
 #[cfg(not(target_family = "wasm"))]
 pub mod process;
 #[cfg(not(target_family = "wasm"))]

@@ -1,32 +1,32 @@
 //! `quipu explore`: runs many seeds, and prints the failure rate and the shortest failing run.
 
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::Args;
 use quipu_harness::cause;
-use quipu_harness::history::{MistakeKind, Options, Plan};
+use quipu_harness::check::Checked;
+use quipu_harness::history::{MistakeKind, Options, Plan, Run};
 use quipu_harness::report::store::RunFolder;
 use quipu_harness::run::explore::{Exploration, Judged, explore};
-use quipu_harness::run::saved::{SavedRun, VERSION};
-use quipu_harness::run::shrink::{Effort, Failing, shrink};
+use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::statistics::wilson_interval;
 use quipu_harness::words::counted;
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
-use super::report::{CRASH, Finished, Labels, Style, folder, place};
-use super::test::{ProgramFlags, run_program};
+use super::report::{CRASH, Style, folder, place};
+use super::test::{ProgramFlags, Repeat, Subject, with_command};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::{Paint, Steps, present, say};
-use crate::test_flags::{Stock, TestFlags, as_typed, command_words};
+use crate::test_flags::{Stock, TestFlags, as_typed};
 
 /// Run a test with many seeds, and shrink the first failure.
 ///
 /// Prints the failure rate. Shrinking removes operations, nodes and faults from the run as long as it still fails.
+/// Runs of your own program are shrunk only with --virtual.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ExploreCommand {
@@ -36,15 +36,15 @@ pub struct ExploreCommand {
     node: NodeFlags,
     #[command(flatten)]
     program: ProgramFlags,
-    /// Number of seeds to run, starting at --seed [default: 1000; with --bin: 10]
+    /// Number of seeds to run, starting at --seed [default: 1000; with --bin: 10; with --bin --virtual: 100]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     seeds: Option<u64>,
-    /// Number of parallel runs [default: one per core; with --bin: 1]
+    /// Number of parallel runs [default: one per core; with --bin in real time: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
     jobs: Option<u64>,
-    /// Maximum number of runs for shrinking the first failure; 0 disables it
-    #[arg(long, default_value_t = 30_000, value_name = "N")]
-    shrink_runs: u64,
+    /// Maximum number of runs for shrinking the first failure; 0 disables it [default: 30000; with --bin --virtual: 300]
+    #[arg(long, value_name = "N")]
+    shrink_runs: Option<u64>,
     /// Directory for the shrunk run [default: store/WORKLOAD/NODE-SEED-shrunk]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -58,40 +58,40 @@ Examples:
   quipu explore --node cas -w g-counter --seeds 10000
   quipu explore --node chain --seeds 10000 --nemesis partition,kill --strict
   quipu explore -w cart --without additions --nemesis partition
+  quipu explore --virtual --bin ./my-counter --nemesis partition
   quipu explore --bin ./my-counter --seeds 20 --time-limit 5 --quiet-time 2
 
 Exit codes: 0 no seed failed, 1 at least one failed, 2 none failed but a verdict is unknown, 130 interrupted,
 254 usage error, 255 crash.";
+
+/// The default number of parallel runs of a program is reduced so that at most this many nodes run, each a process.
+const PROCESSES_MAX: usize = 64;
 
 impl ExploreCommand {
     pub(crate) fn run(mut self) -> Result<u8, Exit> {
         // Explorations should be comparable, so the seeds start at 0 by default.
         let first = *self.test.seed.get_or_insert(0);
         let options = self.test.options(self.program.stock(Stock::CHALLENGE)?)?;
-        let is_program = self.program.bin.is_some();
-        if is_program {
-            self.node.refuse_with("--bin")?;
-            self.program.check(options.workload)?;
-        } else {
-            self.node.check(options.workload)?;
-        }
-        if is_program || self.shrink_runs > 0 {
+        self.subject().check(options.workload)?;
+        let is_real_time = self.subject().is_real_time();
+        if is_real_time || self.shrink_runs() > 0 {
             RunFolder::check(&self.first_folder(&options)).map_err(Exit::usage)?;
         }
         interrupt::listen();
-        let seeds = self.seeds.unwrap_or(if is_program { 10 } else { 1000 });
         let started = present();
-        let exploration = if is_program {
-            self.explore_program(&options, first, seeds)?
+        let exploration = if is_real_time {
+            self.explore_real_time(&options, first, self.seeds.unwrap_or(10))?
+        } else if self.program.bin.is_some() {
+            self.explore_program(&options, first, self.seeds.unwrap_or(100))?
         } else {
             let make = self.node.make(options.workload);
-            explore_virtual(&options, first, seeds, self.jobs(), &make)?
+            explore_virtual(&options, first, self.seeds.unwrap_or(1000), self.jobs(cores()), &make)?
         };
         let wall = started.elapsed().as_secs_f64();
         if !self.json {
             self.print(&options, &exploration, wall);
         }
-        let may_shrink = !is_program && self.shrink_runs > 0 && !interrupt::is_asked();
+        let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_asked();
         let to_shrink = exploration.first_failure.filter(|_| may_shrink);
         let shortest = to_shrink.map(|seed| self.shrink_first(&options, seed)).transpose()?;
         if self.json {
@@ -108,7 +108,15 @@ impl ExploreCommand {
     }
 
     fn label(&self, options: &Options) -> String {
-        self.program.label().unwrap_or_else(|| self.node.label(options.workload))
+        self.subject().label(options.workload)
+    }
+
+    const fn subject(&self) -> Subject<'_> {
+        Subject { node: &self.node, program: &self.program }
+    }
+
+    fn shrink_runs(&self) -> u64 {
+        self.shrink_runs.unwrap_or(if self.program.bin.is_some() { 300 } else { 30_000 })
     }
 
     fn print(&self, options: &Options, exploration: &Exploration, wall: f64) {
@@ -153,6 +161,10 @@ impl ExploreCommand {
             let command = self.command(&Options { seed, ..options.clone() });
             say(format!("first        seed {seed}: {command}"));
         }
+        if let Some(seed) = exploration.first_crash {
+            let command = self.command(&Options { seed, ..options.clone() });
+            say(format!("crashed      seed {seed}: {command}"));
+        }
         if let Some(shortest) = &exploration.shortest {
             say(format!(
                 "shortest     failing run: seed {}, {}",
@@ -161,7 +173,7 @@ impl ExploreCommand {
             ));
             cause::lines(&shortest.causes).iter().for_each(say);
         }
-        if self.program.bin.is_some() {
+        if self.subject().is_real_time() {
             let seed = exploration.first_failure.unwrap_or(options.seed);
             let path = self.place(&Options { seed, ..options.clone() });
             say(format!("page         of seed {seed}: {}/index.html; the others beside it", path.display()));
@@ -174,9 +186,9 @@ impl ExploreCommand {
         place(out.as_deref(), options, &self.label(options))
     }
 
-    /// The first folder to be written: that of a program's first run, or that of the shrunk run.
+    /// The first folder to be written: that of the first run in real time, or that of the shrunk run.
     fn first_folder(&self, options: &Options) -> PathBuf {
-        if self.program.bin.is_some() {
+        if self.subject().is_real_time() {
             return self.place(options);
         }
         place(self.out.as_deref(), options, &format!("{}-shrunk", self.label(options)))
@@ -184,85 +196,82 @@ impl ExploreCommand {
 
     /// The command that runs one seed of the exploration by itself.
     fn command(&self, options: &Options) -> String {
-        let mut words = vec!["quipu".to_owned(), "test".into()];
-        words.extend(command_words(options, Stock::MAELSTROM));
-        words.extend(self.program.words().unwrap_or_else(|| self.node.words(options.workload)));
-        as_typed(&words)
+        self.subject().command("test", options)
     }
 
-    fn jobs(&self) -> usize {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        self.jobs.map_or(cores, |jobs| usize::try_from(jobs).unwrap_or(cores))
+    fn jobs(&self, default: usize) -> usize {
+        self.jobs.and_then(|jobs| usize::try_from(jobs).ok()).unwrap_or(default)
     }
 
     /// Runs a program many times in real time.
-    fn explore_program(&self, options: &Options, first: u64, seeds: u64) -> Result<Exploration, Exit> {
-        let progress = Steps::new(seeds);
-        let jobs = self.jobs.map_or(1, |jobs| usize::try_from(jobs).unwrap_or(1));
+    fn explore_real_time(&self, options: &Options, first: u64, seeds: u64) -> Result<Exploration, Exit> {
         let judge = |seed| {
             let options = Options { seed, ..options.clone() };
-            let folder = RunFolder::create(&self.place(&options)).map_err(Exit::usage)?;
-            let (run, checked) = run_program(&options, &self.program, &folder)?;
-            let labels = Labels::new(self.label(&options), self.command(&options), &options, false);
-            let finished = Finished {
-                options: &options,
-                labels: &labels,
-                run: &run,
-                checked: &checked,
-                saved: None,
-                folder: &folder,
-            };
-            finished.write()?;
+            let tested = self.subject().run(&options, Some(&self.place(&options)), Repeat::Once)?;
+            tested.finished(&options).write()?;
+            Ok(Judged::of(&tested.run, tested.checked))
+        };
+        explore_with_progress(first, seeds, self.jobs(1), &judge)
+    }
+
+    /// Runs a program many times in virtual time.
+    fn explore_program(&self, options: &Options, first: u64, seeds: u64) -> Result<Exploration, Exit> {
+        let judge = |seed| {
+            let repeat = if seed == first { Repeat::Twice } else { Repeat::Once };
+            let (run, checked) = self.run_seed(&Options { seed, ..options.clone() }, repeat)?;
             Ok(Judged::of(&run, checked))
         };
-        let result = explore(first, seeds, jobs, &judge, &|so_far| tell(&progress, so_far));
-        progress.finish();
-        result
+        let jobs = (PROCESSES_MAX / usize::from(options.node_count)).clamp(1, cores());
+        explore_with_progress(first, seeds, self.jobs(jobs), &judge)
+    }
+
+    /// Runs one seed in virtual time, without a trace.
+    fn run_seed(&self, options: &Options, repeat: Repeat) -> Result<(Run, Checked), Exit> {
+        let seed = world_seed(options.seed);
+        if self.program.bin.is_none() {
+            let make = self.node.make(options.workload);
+            return simulate(options, &Plan::Random, seed, &make, false).map_err(Exit::crash);
+        }
+        let result = self.program.run_unsaved(options, &Plan::Random, seed, repeat);
+        result.map_err(|exit| with_command(exit, &self.command(options)))
     }
 
     /// Shrinks the failing run of a seed. Prints the result, or returns it for the JSON output.
     fn shrink_first(&self, options: &Options, seed: u64) -> Result<Json, Exit> {
-        let make = self.node.make(options.workload);
         let options = Options { seed, ..options.clone() };
-        let (run, checked) =
-            simulate(&options, &Plan::Random, world_seed(seed), &make, false).map_err(Exit::crash)?;
+        let (run, checked) = self.run_seed(&options, Repeat::Once)?;
         let Some(kind) = checked.kinds.first().copied() else { return Ok(Json::Null) };
+        let (workload, budget) = (options.workload, self.shrink_runs());
         let failing = Failing { options, script: run.script(), world_seed: world_seed(seed), kind };
-        let progress = Steps::new(self.shrink_runs);
-        let (shortest, effort) = shrink(failing, &make, self.shrink_runs, &mut |so_far, effort| {
+        let progress = Steps::new(budget);
+        let mut watch = |so_far: &Failing, effort: Effort| {
             let operations = so_far.script.operations.len() + so_far.script.final_reads.len();
             progress.tell(effort.runs, || format!("shrunk to {}", counted(operations, "operation")));
             interrupt::flow()
-        });
+        };
+        let (shortest, effort) = if self.program.bin.is_some() {
+            let attempt = |options: &Options, plan: &Plan, world_seed| {
+                let result = self.program.run_unsaved(options, plan, world_seed, Repeat::Once);
+                result.ok().filter(|(run, _)| !run.interrupted)
+            };
+            shrink_program(failing, &attempt, budget, &mut watch)
+        } else {
+            shrink(failing, &self.node.make(workload), budget, &mut watch)
+        };
         progress.finish();
-        self.show_shortest(shortest, effort, &make)
+        self.show_shortest(shortest, effort)
     }
 
-    fn show_shortest(&self, shortest: Failing, effort: Effort, make: &MakeNode) -> Result<Json, Exit> {
+    fn show_shortest(&self, shortest: Failing, effort: Effort) -> Result<Json, Exit> {
         let Failing { options, script, world_seed, kind } = shortest;
-        let saved = SavedRun {
-            version: VERSION,
-            node_arguments: self.node.words(options.workload),
-            options,
-            world_seed,
-            script: Some(script),
-        };
-        let options = &saved.options;
-        let (run, checked) = simulate(options, &saved.plan(), world_seed, make, true).map_err(Exit::crash)?;
-        let label = self.node.label(options.workload);
-        let folder = folder(self.out.as_deref(), options, &format!("{label}-shrunk"))?;
-        let command = format!("quipu replay {} --story", folder.path().display());
-        let labels = Labels::new(label, command, options, true);
-        let finished = Finished {
-            options,
-            labels: &labels,
-            run: &run,
-            checked: &checked,
-            saved: Some(&saved),
-            folder: &folder,
-        };
-        let operations = run.history.len();
-        let faults = saved.script.as_ref().map_or(0, |script| script.faults.len());
+        let faults = script.faults.len();
+        let saved = self.subject().saved(options.clone(), world_seed, Some(script))?;
+        let folder = folder(self.out.as_deref(), &options, &format!("{}-shrunk", self.label(&options)))?;
+        let path = folder.path().display().to_string();
+        let command = as_typed(&["quipu".into(), "replay".into(), path, "--story".into()]);
+        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice)?;
+        let finished = tested.finished(&options);
+        let operations = tested.run.history.len();
         if self.json {
             let results: Json = serde_json::from_str(&finished.write()?.results).map_err(Exit::crash)?;
             return Ok(json!({
@@ -272,7 +281,7 @@ impl ExploreCommand {
                 "nodes": options.node_count,
                 "faults": faults,
                 "runs": effort.runs,
-                "folder": folder.path(),
+                "folder": tested.folder.path(),
                 "results": results,
             }));
         }
@@ -305,21 +314,32 @@ pub(crate) fn explore_virtual(
     jobs: usize,
     make: &MakeNode,
 ) -> Result<Exploration, Exit> {
-    let progress = Steps::new(seeds);
     let judge = |seed| {
         let options = Options { seed, ..options.clone() };
         let (run, checked) =
             simulate(&options, &Plan::Random, world_seed(seed), make, false).map_err(Exit::crash)?;
         Ok(Judged::of(&run, checked))
     };
-    let result = explore(first, seeds, jobs, &judge, &|so_far| tell(&progress, so_far));
+    explore_with_progress(first, seeds, jobs, &judge)
+}
+
+fn explore_with_progress(
+    first: u64,
+    seeds: u64,
+    jobs: usize,
+    judge: &(dyn Fn(u64) -> Result<Judged, Exit> + Sync),
+) -> Result<Exploration, Exit> {
+    let progress = Steps::new(seeds);
+    let result = explore(first, seeds, jobs, judge, &|so_far| {
+        progress.tell(so_far.seeds, || format!("{} failed", so_far.failures));
+        interrupt::flow()
+    });
     progress.finish();
     result
 }
 
-fn tell(progress: &Steps, so_far: &Exploration) -> ControlFlow<()> {
-    progress.tell(so_far.seeds, || format!("{} failed", so_far.failures));
-    interrupt::flow()
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
 fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: &Json) -> Json {
@@ -337,6 +357,7 @@ fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: 
         "kinds": exploration.kinds,
         "runs-with-wrong-reads": exploration.read_violations,
         "first-failure": exploration.first_failure,
+        "first-crash": exploration.first_crash,
         "messages-per-op": exploration.messages_per_operation(),
         "availability": exploration.availability(),
         "final-reads": exploration.final_reads.0,

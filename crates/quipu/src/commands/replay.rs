@@ -1,23 +1,27 @@
 //! `quipu replay`: repeats a saved run, or a run with a given seed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quipu_harness::run::saved::{SavedRun, VERSION};
+use quipu_harness::run::saved::SavedRun;
 use quipu_harness::run::world_seed;
 
-use super::report::{Finished, Labels, Style, folder};
+use super::report::{Style, folder};
 use super::retell;
-use super::test::run_in_virtual_time;
+use super::test::{ProgramFlags, Repeat, Subject};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::test_flags::{Stock, TestFlags, as_typed, command_words};
+use crate::terminal::complain;
+use crate::test_flags::{Stock, TestFlags, as_typed};
 
 /// Replay a saved run exactly.
 ///
-/// Only runs of built-in nodes can be replayed. For a run of your own program, this command prints the saved results:
-/// the cause of the failure, the messages that show it, and the command that runs the test again.
+/// Runs in virtual time can be replayed: those of built-in nodes, and those of your own program with --virtual. Such a
+/// replay starts the program that the saved run names, or the one given by --bin.
+///
+/// For a run in real time, this command prints the saved results: the cause of the failure, the messages that show it,
+/// and the command that runs the test again.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ReplayCommand {
@@ -28,6 +32,8 @@ pub struct ReplayCommand {
     test: TestFlags,
     #[command(flatten)]
     node: NodeFlags,
+    #[command(flatten)]
+    program: ProgramFlags,
     /// Print the run as a list of numbered steps
     #[arg(long)]
     story: bool,
@@ -88,54 +94,79 @@ const OF_A_TEST: &[&str] = &[
 const EXAMPLES: &str = "\
 Examples:
   quipu replay store/g-counter/cas-shrunk-5 --story
-  quipu replay -w g-counter --node cas --node-count 3 --rate 100 --time-limit 20 --seed 17";
+  quipu replay -w g-counter --node cas --node-count 3 --rate 100 --time-limit 20 --seed 17
+  quipu replay store/g-counter/my-counter-shrunk-5 --bin ./repaired-counter
+  quipu replay -w g-counter --virtual --bin ./my-counter --node-count 3 --rate 100 --time-limit 20 --seed 17";
 
 impl ReplayCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(mut self) -> Result<u8, Exit> {
         if let Some(folder) = self.run.as_deref().filter(|folder| retell::is_of_program(folder)) {
+            if self.program.is_virtual || self.program.bin.is_some() {
+                return Err(Exit::usage(format!(
+                    "{} ran in real time and cannot be replayed; run the test again with --virtual",
+                    folder.display()
+                )));
+            }
             return retell::retell(folder, self.json);
         }
-        let saved = match &self.run {
-            Some(path) => SavedRun::load(path).map_err(Exit::usage)?,
+        // Only virtual time can repeat a run.
+        self.program.is_virtual = true;
+        let (saved, command) = match self.run.clone() {
+            Some(path) => self.load(&path)?,
             None => self.run_of_flags()?,
         };
-        let node = NodeFlags::from_words(&saved.node_arguments).map_err(Exit::usage)?;
-        node.check(saved.options.workload)?;
-        let label = node.label(saved.options.workload);
-        let command = if let Some(path) = &self.run {
-            as_typed(&["quipu".into(), "replay".into(), path.display().to_string()])
-        } else {
-            let mut words = vec!["quipu".to_owned(), "replay".into()];
-            words.extend(command_words(&saved.options, Stock::MAELSTROM));
-            words.extend(saved.node_arguments.iter().cloned());
-            as_typed(&words)
-        };
-        let folder = folder(self.out.as_deref(), &saved.options, &format!("{label}-replay"))?;
-        let make = node.make(saved.options.workload);
+        let options = saved.options.clone();
+        let label = self.subject().label(options.workload);
+        let folder = folder(self.out.as_deref(), &options, &format!("{label}-replay"))?;
         interrupt::listen();
-        let (run, checked) = run_in_virtual_time(&saved.options, &saved.plan(), saved.world_seed, &make)?;
-        let labels = Labels::new(label, command, &saved.options, true);
-        let style = match (self.story, self.json) {
+        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice)?;
+        tested.finished(&options).report(match (self.story, self.json) {
             (true, _) => Style::Story,
             (_, true) => Style::Json,
             _ => Style::Summary,
-        };
-        let (options, saved) = (&saved.options, Some(&saved));
-        Finished { options, labels: &labels, run: &run, checked: &checked, saved, folder: &folder }
-            .report(style)
+        })
     }
 
-    fn run_of_flags(&self) -> Result<SavedRun, Exit> {
+    /// Loads a saved run and selects its node or program, unless `--bin` replaces it. Also returns this command.
+    fn load(&mut self, path: &Path) -> Result<(SavedRun, String), Exit> {
+        let SavedRun { node_arguments, options, world_seed, script, program, .. } =
+            SavedRun::load(path).map_err(Exit::usage)?;
+        let mut words = vec!["quipu".to_owned(), "replay".into(), path.display().to_string()];
+        let replacement = self.program.words();
+        match (&replacement, &program) {
+            (Some(replacement), _) => words.extend(replacement.iter().cloned()),
+            (None, Some(program)) => {
+                let step_timeout = self.program.step_timeout;
+                self.program = ProgramFlags::from_saved(&node_arguments, program)?;
+                self.program.step_timeout = step_timeout.or(self.program.step_timeout);
+            }
+            (None, None) => self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?,
+        }
+        self.subject().check(options.workload)?;
+        let saved = self.subject().saved(options, world_seed, script)?;
+        if let (None, Some(then), Some(now)) = (replacement, program, &saved.program)
+            && then.hash != now.hash
+        {
+            complain("warning: the program has changed since this run was saved, so the run may differ");
+        }
+        Ok((saved, as_typed(&words)))
+    }
+
+    /// The run that the flags describe, and this command.
+    fn run_of_flags(&self) -> Result<(SavedRun, String), Exit> {
         if self.test.seed.is_none() {
             return Err(Exit::usage(
                 "nothing to replay: give the directory of a run, or the options of a test with --seed",
             ));
         }
-        let options = self.test.options(Stock::MAELSTROM)?;
-        self.node.check(options.workload)?;
-        let world_seed = world_seed(options.seed);
-        let node_arguments = self.node.words(options.workload);
-        Ok(SavedRun { version: VERSION, node_arguments, options, world_seed, script: None })
+        let options = self.test.options(self.program.stock(Stock::MAELSTROM)?)?;
+        self.subject().check(options.workload)?;
+        let (command, world_seed) = (self.subject().command("replay", &options), world_seed(options.seed));
+        Ok((self.subject().saved(options, world_seed, None)?, command))
+    }
+
+    const fn subject(&self) -> Subject<'_> {
+        Subject { node: &self.node, program: &self.program }
     }
 }
 
@@ -148,7 +179,9 @@ mod tests {
     #[test]
     fn every_flag_of_a_test_is_refused_beside_a_saved_run() {
         let command = ReplayCommand::augment_args(Command::new("replay"));
-        let own = ["run", "story", "out", "json"];
+        let program = ProgramFlags::augment_args(Command::new("program"));
+        let mut own = vec!["run", "story", "out", "json"];
+        own.extend(program.get_arguments().map(|flag| flag.get_id().as_str()));
         let flags = command.get_arguments().map(|flag| flag.get_id().as_str());
         let of_a_test: Vec<_> = flags.filter(|flag| !own.contains(flag)).collect();
         assert_eq!(of_a_test, OF_A_TEST);

@@ -17,6 +17,7 @@ mod searching;
 mod serving;
 mod stored;
 mod usage;
+mod virtual_programs;
 mod virtual_runs;
 
 use std::fs;

@@ -1,0 +1,36 @@
+//! Unchanged programs in virtual time.
+//!
+//! Each node is a child process, the *host*, which runs only when it is told to: it receives the time and at most one
+//! message, and answers with its output and its next deadline. `docs/internals/lock-step.md` defines this protocol.
+//!
+//! The world is the same [`ProcessWorld`] as in real time, with another scheduler. The network, the services, the faults
+//! and the checks for protocol mistakes are therefore the same too.
+//!
+//! | file | content |
+//! |---|---|
+//! | `runtime` | recognizes the user's program, and provides the command that starts its host |
+//! | `program` | a runtime with a pool of idle hosts |
+//! | `protocol` | the lines of the protocol |
+//! | `host` | the process and its streams |
+//! | `node` | one life of a node: its input, its deadline and its steps |
+//! | `log` | its stderr |
+//! | `quota` | the limits on a node's output |
+//! | `scheduler` | the virtual clock, and the order of steps |
+//! | `escape` | the report about a program that cannot be simulated |
+//!
+//! [`ProcessWorld`]: super::process::ProcessWorld
+
+mod escape;
+mod host;
+mod log;
+mod node;
+mod program;
+mod protocol;
+mod quota;
+mod runtime;
+mod scheduler;
+
+pub use escape::{Escape, EscapeSlot};
+pub use program::Program;
+pub use runtime::{Runtime, RuntimeError};
+pub use scheduler::start;

@@ -1,0 +1,248 @@
+//! One life of a node in virtual time, from its start until it exits or is killed.
+
+use std::collections::VecDeque;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quipu_node::Time;
+
+use super::escape::Escape;
+use super::host::{Host, Received};
+use super::log::Log;
+use super::program::Program;
+use super::protocol::{self, Line, Outcome};
+use super::quota::Quota;
+use crate::history::LastWords;
+use crate::words::printable;
+use crate::world::process::LaunchError;
+use crate::world::process::children::{ChildEvent, ChildEventKind};
+use crate::world::process::clock::Clock;
+use crate::world::process::mistakes::quoted;
+use crate::world::process::scheduler::{NodeStart, Process};
+use crate::world::process::tail::Tail;
+
+/// Additional real time for the first step, in which the host loads and compiles the program.
+const LOAD_TIME: Duration = Duration::from_secs(20);
+
+/// A node and its host.
+#[derive(Debug)]
+pub(super) struct Node {
+    number: u16,
+    life: usize,
+    program: Program,
+    /// The host, until the node has ended.
+    host: Option<Host>,
+    process_id: u32,
+    /// True until the answer to `start` has been read.
+    is_starting: bool,
+    is_paused: bool,
+    /// The lines that the program has not received yet.
+    inbox: VecDeque<Vec<u8>>,
+    deadline: Option<Time>,
+    quota: Quota,
+    log: Log,
+    status: Option<ExitStatus>,
+}
+
+/// The stdout of one step.
+#[derive(Default)]
+struct Output {
+    lines: Vec<u8>,
+    partial: Option<Vec<u8>>,
+}
+
+impl Node {
+    /// Sends `start` to a host. The first step reads the answer, so that several hosts load the program in parallel.
+    pub(super) fn start(
+        program: &Program,
+        start: NodeStart,
+        seed: u64,
+        now: Time,
+    ) -> Result<Self, LaunchError> {
+        let NodeStart { node, life, directory, log, echo } = start;
+        let directory = std::path::absolute(&directory).unwrap_or(directory);
+        let mut host = program.acquire(seed)?;
+        host.send(&protocol::start(seed, now, &directory));
+        Ok(Self {
+            number: node,
+            life,
+            program: program.clone(),
+            process_id: host.id(),
+            host: Some(host),
+            is_starting: true,
+            is_paused: false,
+            inbox: VecDeque::new(),
+            deadline: None,
+            quota: Quota::default(),
+            log: Log::new(log, echo),
+            status: None,
+        })
+    }
+
+    /// Runs the program until it waits, and appends its events to `events`.
+    pub(super) fn step(&mut self, now: Time, events: &mut VecDeque<ChildEvent>) -> Result<(), Box<Escape>> {
+        let Some(mut host) = self.host.take() else { return Ok(()) };
+        let mut timeout = self.program.step_timeout();
+        let mut input = None;
+        if std::mem::take(&mut self.is_starting) {
+            timeout += LOAD_TIME;
+        } else {
+            input = self.inbox.pop_front();
+            host.send(&protocol::step(now, input.as_deref()));
+        }
+        self.quota.count_step(now);
+        let mut output = Output::default();
+        let outcome = self.read_answer(&mut host, now, timeout, &mut output);
+        self.copy_stderr(&mut host, now);
+
+        let (node, life) = (self.number, self.life);
+        let mut emit = |kind| events.push_back(ChildEvent { node, life, kind });
+        if !output.lines.is_empty() {
+            emit(ChildEventKind::Lines(output.lines));
+        }
+        output.partial.into_iter().for_each(|text| emit(ChildEventKind::Beginning(text)));
+        match outcome {
+            Some(Outcome::Wait(deadline)) => {
+                (self.host, self.deadline) = (Some(host), deadline);
+                return Ok(());
+            }
+            Some(Outcome::Escape(cause)) => return Err(self.escape(now, &cause, input.as_deref())),
+            Some(Outcome::Exit(code)) => {
+                // A wait status has the exit code in its second byte.
+                self.status = Some(ExitStatus::from_raw((code & 0xff) << 8));
+                self.program.release(host);
+            }
+            None => self.status = host.end(),
+        }
+        self.log.close();
+        emit(ChildEventKind::Ended);
+        Ok(())
+    }
+
+    /// The time of the node's next step, if it has one.
+    pub(super) fn due(&self, now: Time) -> Option<Time> {
+        if self.host.is_none() || self.is_paused {
+            None
+        } else if self.is_starting || !self.inbox.is_empty() {
+            Some(now)
+        } else {
+            self.deadline.map(|deadline| deadline.max(now))
+        }
+    }
+
+    /// Reads one answer. Returns `None` if the host ended before the last line.
+    fn read_answer(
+        &mut self,
+        host: &mut Host,
+        now: Time,
+        timeout: Duration,
+        output: &mut Output,
+    ) -> Option<Outcome> {
+        let clock = Clock::start();
+        let mut line = Vec::new();
+        loop {
+            match host.read(&mut line) {
+                Received::Bytes(count) => self.quota.bytes += count,
+                Received::Nothing => self.copy_stderr(host, now),
+                Received::End => return None,
+            }
+            if let Some(excess) = self.quota.excess() {
+                return Some(Outcome::Escape(excess));
+            }
+            if let Some(text) = line.strip_suffix(b"\n") {
+                match protocol::parse(text) {
+                    Line::Out(text) => {
+                        self.quota.lines += 1;
+                        output.lines.extend_from_slice(text);
+                        output.lines.push(b'\n');
+                        output.partial = None;
+                    }
+                    Line::Partial(text) => output.partial = Some(text.to_vec()),
+                    Line::Log(text) => self.log.write(text, now),
+                    Line::Last(outcome) => return Some(outcome),
+                }
+                line.clear();
+            }
+            if clock.now().since(Time::ZERO) > timeout {
+                return Some(Outcome::Escape(format!(
+                    "it ran for {} s of real time without waiting: an endless loop, or a blocking call that is \
+                    not simulated (--step-timeout allows more time)",
+                    timeout.as_secs_f64()
+                )));
+            }
+        }
+    }
+
+    /// Copies the host's real stderr to the log.
+    fn copy_stderr(&mut self, host: &mut Host, now: Time) {
+        let bytes = host.take_stderr();
+        self.quota.bytes += bytes.len();
+        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.log.write(line.strip_suffix(b"\n").unwrap_or(line), now);
+        }
+    }
+
+    fn escape(&mut self, at: Time, cause: &str, input: Option<&[u8]>) -> Box<Escape> {
+        self.log.close();
+        let lines: Vec<_> = self.log.tail().lines().iter().map(|line| quoted(line)).collect();
+        Box::new(Escape {
+            node: self.number,
+            at,
+            cause: printable(cause, 1000),
+            input: input.map(|line| quoted(&String::from_utf8_lossy(line))),
+            last_words: (!lines.is_empty()).then(|| LastWords { node: format!("n{}", self.number), lines }),
+        })
+    }
+
+    /// Ends the node. A host that still owes an answer cannot be reused.
+    fn stop(&mut self) {
+        if let Some(host) = self.host.take().filter(|_| !self.is_starting) {
+            self.program.release(host);
+        }
+        self.inbox.clear();
+        self.log.close();
+    }
+}
+
+/// A node that the world and the scheduler share: the world queues input and injects faults, the scheduler runs it.
+#[derive(Clone, Debug)]
+pub(super) struct SharedNode(Arc<Mutex<Node>>);
+
+impl SharedNode {
+    pub(super) fn new(node: Node) -> Self {
+        Self(Arc::new(Mutex::new(node)))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Node> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Process for SharedNode {
+    fn write(&self, line: Vec<u8>) {
+        self.lock().inbox.push_back(line);
+    }
+
+    fn end(&mut self) -> Option<ExitStatus> {
+        self.lock().stop();
+        self.lock().status
+    }
+
+    fn set_paused(&self, paused: bool) {
+        self.lock().is_paused = paused;
+    }
+
+    fn has_ended(&self) -> bool {
+        self.lock().host.is_none()
+    }
+
+    fn id(&self) -> u32 {
+        self.lock().process_id
+    }
+
+    fn tail(&self) -> Arc<Tail> {
+        self.lock().log.tail()
+    }
+}

@@ -1,0 +1,57 @@
+//! A program that is ready to run in virtual time.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::host::Host;
+use super::runtime::Runtime;
+use crate::world::process::{LaunchError, Problem};
+
+/// A program and its idle hosts. Clones share the hosts, also between threads.
+///
+/// A host that has already compiled the program starts a node several times faster than a new one. The pool never has
+/// more hosts than once ran at the same time.
+#[derive(Clone, Debug)]
+pub struct Program {
+    runtime: Runtime,
+    step_timeout: Duration,
+    idle: Arc<Mutex<Vec<Host>>>,
+}
+
+impl Program {
+    /// Creates a program whose steps may each take `step_timeout` of real time.
+    pub fn new(runtime: Runtime, step_timeout: Duration) -> Self {
+        Self { runtime, step_timeout, idle: Arc::default() }
+    }
+
+    /// The program's runtime.
+    pub const fn runtime(&self) -> &Runtime {
+        &self.runtime
+    }
+
+    pub(super) const fn step_timeout(&self) -> Duration {
+        self.step_timeout
+    }
+
+    /// Takes an idle host, or starts one for a node with this seed.
+    pub(super) fn acquire(&self, seed: u64) -> Result<Host, LaunchError> {
+        if let Some(host) = self.idle().pop() {
+            return Ok(host);
+        }
+        let command = self.runtime.command(seed);
+        let program = command.get_program().into();
+        Host::spawn(command, self.step_timeout)
+            .map_err(|error| LaunchError { program, problem: Problem::Unreachable(error.to_string()) })
+    }
+
+    /// Keeps a host that waits for a command, if it can start another node. Otherwise kills it.
+    pub(super) fn release(&self, host: Host) {
+        if self.runtime.is_reusable() {
+            self.idle().push(host);
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Host>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,214 @@
+//! The flags that select the user's program, and its runs in real time.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use clap::Args;
+use quipu_harness::cause::judge;
+use quipu_harness::check::Checked;
+use quipu_harness::history::{Options, Run, Workload};
+use quipu_harness::report::store::RunFolder;
+use quipu_harness::run::world_seed;
+use quipu_harness::world::lockstep::Program;
+use quipu_harness::world::process::{Launch, NodeNames, ProcessConfig, ProcessWorld};
+use quipu_harness::world::{network_config, seq_kv_model};
+
+use super::run_in_real_time;
+use crate::commands::read_text;
+use crate::exit::Exit;
+use crate::node_flags::check_serving;
+use crate::test_flags::Stock;
+
+/// The time limit for a node's answer to `init`, the same as Maelstrom's.
+const INIT_WITHIN: Duration = Duration::from_secs(10);
+
+/// An external program as the node.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Your own program")]
+pub(crate) struct ProgramFlags {
+    /// Program to start once per node; must implement Maelstrom's protocol on stdin and stdout
+    ///
+    /// A name without a slash is looked up in the current directory, then on the PATH: `--bin python3 -- node.py`.
+    ///
+    /// Each node runs in its own directory, which is empty at the first start: `node-files/n0` and so on, next to the
+    /// results. A node that `--nemesis kill` restarts keeps its directory.
+    #[arg(long, value_name = "PROGRAM")]
+    pub bin: Option<PathBuf>,
+    /// Run the unchanged program in virtual time: much faster, and a seed repeats exactly
+    ///
+    /// --bin is then a Go package (its directory or its .go file), a JavaScript or Python program, a .wasm file for WASI,
+    /// or a Rust program built on quipu-maelstrom. Threads are never preempted, so data races need a test in real time.
+    #[arg(long = "virtual")]
+    pub is_virtual: bool,
+    /// Real time in seconds for which a node may compute without waiting, before it counts as an endless loop [default: 10]
+    #[arg(long, value_name = "SECONDS", requires = "is_virtual", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub step_timeout: Option<u64>,
+    /// Ignore a node after its first invalid line, as Maelstrom does
+    ///
+    /// Without this flag, the test continues to read the node's output and reports all of its invalid lines. The run is then
+    /// invalid.
+    #[arg(long, requires = "bin")]
+    pub like_maelstrom: bool,
+    /// Names of the nodes in messages, separated by commas [default: n0,n1,...]
+    ///
+    /// Reports, logs and directories call the nodes n0, n1 and so on, in this order. If --node-count differs from the
+    /// number of names, the names are ignored.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "bin")]
+    pub nodes: Vec<String>,
+    /// Name of one more node; repeatable
+    #[arg(short = 'n', value_name = "NAME", requires = "bin")]
+    pub another_node: Vec<String>,
+    /// File with node names, one per line
+    #[arg(long, value_name = "FILE", requires = "bin")]
+    pub nodes_file: Option<PathBuf>,
+    /// Copy the nodes' stderr to the stderr of quipu
+    #[arg(long, requires = "bin")]
+    pub log_stderr: bool,
+    /// Arguments of the program
+    ///
+    /// An argument that contains a dot or a slash and names an existing file, such as `node.py` or `--config=./a.json`, is
+    /// passed as an absolute path. Other arguments are passed unchanged.
+    #[arg(last = true, value_name = "ARGS", requires = "bin")]
+    pub args: Vec<String>,
+    /// The program for virtual time. A command builds it only once.
+    #[arg(skip)]
+    pub(super) prepared: OnceLock<Program>,
+}
+
+impl ProgramFlags {
+    /// Checks that the program can be started, before anything is written or run. Builds it for virtual time.
+    pub(crate) fn check(&self, workload: Workload) -> Result<(), Exit> {
+        check_serving(workload)?;
+        match &self.bin {
+            Some(_) if self.is_virtual => self.prepare().map(drop),
+            Some(bin) => self.launch(bin).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// The names of the nodes in messages, from all flags that give some.
+    fn names(&self) -> Result<NodeNames, Exit> {
+        let mut names = Vec::new();
+        if let Some(path) = &self.nodes_file {
+            let text = read_text(path)?;
+            names.extend(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned));
+            if names.is_empty() {
+                return Err(Exit::usage(format!("{} contains no node names", path.display())));
+            }
+        }
+        names.extend(self.nodes.iter().chain(&self.another_node).map(|name| name.trim().to_owned()));
+        NodeNames::new(names).map_err(Exit::usage)
+    }
+
+    /// The names for a test with these options. None if they are n0, n1, and so on.
+    pub(super) fn names_for(&self, options: &Options) -> Result<NodeNames, Exit> {
+        let names = self.names()?;
+        let fits = names.given().len() == usize::from(options.node_count);
+        Ok(if fits { names } else { NodeNames::default() })
+    }
+
+    /// The defaults of a test, with one node for each given name.
+    pub(crate) fn stock(&self, stock: Stock) -> Result<Stock, Exit> {
+        Ok(match self.names()?.given().len() {
+            0 => stock,
+            count => Stock { node_count: u16::try_from(count).unwrap_or(u16::MAX), ..stock },
+        })
+    }
+
+    fn launch(&self, bin: &Path) -> Result<Launch, Exit> {
+        Launch::new(bin, self.args.clone()).map_err(Exit::usage)
+    }
+
+    /// The program's file name and arguments, if there is a program.
+    pub(crate) fn label(&self) -> Option<String> {
+        let bin = self.bin.as_ref()?;
+        // A Go package may be given as `.`.
+        let full = bin.canonicalize().unwrap_or_default();
+        let name = bin.file_name().or(full.file_name()).unwrap_or(bin.as_os_str());
+        let mut words = vec![name.to_string_lossy().into_owned()];
+        words.extend(self.args.iter().cloned());
+        Some(words.join(" "))
+    }
+
+    /// The command-line arguments that select the same program, if there is one.
+    pub(crate) fn words(&self) -> Option<Vec<String>> {
+        let mut words = Vec::new();
+        if self.like_maelstrom {
+            words.push("--like-maelstrom".to_owned());
+        }
+        let names = self.names().unwrap_or_default();
+        if !names.given().is_empty() {
+            words.extend(["--nodes".into(), names.given().join(",")]);
+        }
+        if self.is_virtual {
+            words.push("--virtual".to_owned());
+        }
+        if let Some(seconds) = self.step_timeout {
+            words.extend(["--step-timeout".into(), seconds.to_string()]);
+        }
+        words.extend(["--bin".into(), self.bin.as_ref()?.display().to_string()]);
+        if !self.args.is_empty() {
+            words.push("--".into());
+            words.extend(self.args.iter().cloned());
+        }
+        Some(words)
+    }
+
+    /// Runs a test of child processes, in real time.
+    pub(crate) fn run_real(&self, options: &Options, folder: &RunFolder) -> Result<(Run, Checked), Exit> {
+        let launch = self.launch(self.path()?)?;
+        let directories = (folder.node_logs(), folder.node_files());
+        let config = self.config(launch, options, world_seed(options.seed), directories)?;
+        let mut world = ProcessWorld::start(config).map_err(|error| {
+            if error.is_usage() { Exit::usage(error) } else { crash_with_logs(&error, folder) }
+        })?;
+        let run = run_in_real_time(options, &mut world)?;
+        let checked = self.judge(options, &run);
+        Ok((run, checked))
+    }
+
+    /// The configuration of a traced run. `directories` are those for the nodes' logs and for their files.
+    pub(super) fn config<P>(
+        &self,
+        launch: P,
+        options: &Options,
+        world_seed: u64,
+        (logs, folders): (PathBuf, PathBuf),
+    ) -> Result<ProcessConfig<P>, Exit> {
+        // Real processes take their own time to handle a message.
+        let hop = if self.is_virtual { options.hop / 1000.0 } else { 0.0 };
+        Ok(ProcessConfig {
+            launch,
+            node_count: options.node_count,
+            names: self.names_for(options)?,
+            network: network_config(options, Duration::from_secs_f64(hop)),
+            seq_kv: seq_kv_model(options.seq_kv),
+            seed: world_seed,
+            logs,
+            folders,
+            init_within: INIT_WITHIN,
+            trace: true,
+            like_maelstrom: self.like_maelstrom,
+            echo_stderr: self.log_stderr,
+        })
+    }
+
+    /// Judges a run, including the nodes' protocol mistakes.
+    pub(super) fn judge(&self, options: &Options, run: &Run) -> Checked {
+        let mut checked = judge(options, run);
+        if !self.like_maelstrom {
+            checked.heed(&run.mistakes);
+        }
+        checked
+    }
+
+    pub(super) fn path(&self) -> Result<&Path, Exit> {
+        self.bin.as_deref().ok_or_else(|| Exit::usage("--bin is missing"))
+    }
+}
+
+/// A crash whose message points to the nodes' logs.
+pub(super) fn crash_with_logs(error: &dyn std::error::Error, folder: &RunFolder) -> Exit {
+    Exit::crash(format!("{error}\nthe stderr of the nodes is in {}/", folder.node_logs().display()))
+}

@@ -1,0 +1,129 @@
+//! The subject of a test: a built-in node, or the user's program in real or virtual time.
+
+use std::path::Path;
+
+use quipu_harness::check::Checked;
+use quipu_harness::history::{Options, Run, Script, Workload};
+use quipu_harness::report::store::RunFolder;
+use quipu_harness::run::saved::{SavedRun, VERSION};
+use quipu_harness::run::world_seed;
+
+use super::{ProgramFlags, Repeat, run_in_virtual_time};
+use crate::commands::report::{Finished, Labels, folder};
+use crate::exit::Exit;
+use crate::node_flags::NodeFlags;
+use crate::test_flags::{Stock, as_typed, command_words};
+
+/// The flags that select the nodes of a test. `--bin` takes precedence.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Subject<'a> {
+    pub node: &'a NodeFlags,
+    pub program: &'a ProgramFlags,
+}
+
+/// A run whose report has not been written yet.
+pub(crate) struct Tested {
+    pub labels: Labels,
+    pub run: Run,
+    pub checked: Checked,
+    /// The saved run, if it can be repeated.
+    pub saved: Option<SavedRun>,
+    pub folder: RunFolder,
+}
+
+impl Tested {
+    /// The report of the run.
+    pub(crate) fn finished<'a>(&'a self, options: &'a Options) -> Finished<'a> {
+        let Self { labels, run, checked, saved, folder } = self;
+        Finished { options, labels, run, checked, saved: saved.as_ref(), folder }
+    }
+}
+
+impl Subject<'_> {
+    /// Checks the flags, and builds the program if necessary.
+    pub(crate) fn check(self, workload: Workload) -> Result<(), Exit> {
+        if self.program.bin.is_none() {
+            return self.node.check(workload);
+        }
+        self.node.refuse_with("--bin")?;
+        self.program.check(workload)
+    }
+
+    /// Runs one test, with its results in `out` or in the default directory.
+    pub(crate) fn run(self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<Tested, Exit> {
+        let folder = folder(out, options, &self.label(options.workload))?;
+        let command = self.command("test", options);
+        if !self.is_real_time() {
+            let saved = self.saved(options.clone(), world_seed(options.seed), None)?;
+            return self.run_saved(saved, command, folder, repeat);
+        }
+        let (run, checked) = self.program.run_real(options, &folder)?;
+        Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: None, folder })
+    }
+
+    /// Runs a test in virtual time. `command` repeats it.
+    pub(crate) fn run_saved(
+        self,
+        saved: SavedRun,
+        command: String,
+        folder: RunFolder,
+        repeat: Repeat,
+    ) -> Result<Tested, Exit> {
+        let options = &saved.options;
+        let (run, checked) = if self.program.bin.is_some() {
+            self.program.run_virtual(&saved, repeat, &folder).map_err(|exit| with_command(exit, &command))?
+        } else {
+            run_in_virtual_time(options, &saved.plan(), saved.world_seed, &self.node.make(options.workload))?
+        };
+        Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: Some(saved), folder })
+    }
+
+    /// Describes a run of this subject in virtual time.
+    pub(crate) fn saved(
+        self,
+        options: Options,
+        world_seed: u64,
+        script: Option<Script>,
+    ) -> Result<SavedRun, Exit> {
+        let program = self.program.bin.as_ref().map(|_| self.program.to_saved()).transpose()?;
+        let node_arguments = self.words(options.workload);
+        Ok(SavedRun { version: VERSION, node_arguments, options, world_seed, script, program })
+    }
+
+    /// True for a program without `--virtual`.
+    pub(crate) const fn is_real_time(self) -> bool {
+        self.program.bin.is_some() && !self.program.is_virtual
+    }
+
+    /// A short name for the node or the program.
+    pub(crate) fn label(self, workload: Workload) -> String {
+        self.program.label().unwrap_or_else(|| self.node.label(workload))
+    }
+
+    /// The shell command that runs this subject with the options: `quipu SUBCOMMAND ...`.
+    pub(crate) fn command(self, subcommand: &str, options: &Options) -> String {
+        let mut words = vec!["quipu".to_owned(), subcommand.into()];
+        words.extend(command_words(options, Stock::MAELSTROM));
+        words.extend(self.words(options.workload));
+        as_typed(&words)
+    }
+
+    fn words(self, workload: Workload) -> Vec<String> {
+        self.program.words().unwrap_or_else(|| self.node.words(workload))
+    }
+
+    fn labels(self, options: &Options, command: String) -> Result<Labels, Exit> {
+        let mut labels = Labels::new(self.label(options.workload), command, options, !self.is_real_time());
+        labels.names = self.program.names_for(options)?.given().to_vec();
+        labels.has_logs = self.program.bin.is_some();
+        Ok(labels)
+    }
+}
+
+/// Adds the command that reproduces a crash to its message.
+pub(crate) fn with_command(exit: Exit, command: &str) -> Exit {
+    match exit {
+        Exit::Crash(problem) => Exit::Crash(format!("{problem}\nto run it again: {command}")),
+        other => other,
+    }
+}

@@ -1,0 +1,142 @@
+//! Runs of the user's program in virtual time: `--virtual`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use clap::Parser;
+use quipu_harness::check::Checked;
+use quipu_harness::history::{Options, Plan, Progress, Run};
+use quipu_harness::report::store::RunFolder;
+use quipu_harness::run::program::{ProgramError, Scratch, run_once, run_twice};
+use quipu_harness::run::saved::{SavedProgram, SavedRun};
+use quipu_harness::world::lockstep::{Program, Runtime};
+use quipu_harness::world::process::ProcessConfig;
+
+use super::program::{ProgramFlags, crash_with_logs};
+use super::words;
+use crate::exit::Exit;
+use crate::interrupt;
+use crate::terminal::{LiveLine, complain};
+
+/// The default of `--step-timeout`, in seconds.
+const STEP_TIMEOUT: u64 = 10;
+
+/// The number of times that a seed runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Repeat {
+    Once,
+    /// Twice, to check that the program is deterministic. A command does this with its first seed.
+    Twice,
+}
+
+/// The program flags of a saved run.
+#[derive(Debug, Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct ProgramWords {
+    #[command(flatten)]
+    flags: ProgramFlags,
+}
+
+impl ProgramFlags {
+    /// The program of a saved run. Its paths refer to the directory of the original command, if they still exist there,
+    /// and otherwise to the current directory.
+    pub(crate) fn from_saved(words: &[String], saved: &SavedProgram) -> Result<Self, Exit> {
+        let parsed = ProgramWords::try_parse_from(words).ok().map(|words| words.flags);
+        let mut flags = parsed.filter(|flags| flags.is_virtual && flags.bin.is_some()).ok_or_else(|| {
+            Exit::usage(format!("the saved run has an invalid program (`{}`)", words.join(" ")))
+        })?;
+        let directory = Path::new(&saved.directory);
+        if std::env::current_dir().is_ok_and(|current| current == directory) {
+            return Ok(flags);
+        }
+        let original = |path: &Path| Some(directory.join(path)).filter(|path| path.exists());
+        flags.bin = flags.bin.map(|bin| original(&bin).unwrap_or(bin));
+        for argument in flags.args.iter_mut().filter(|argument| argument.contains(['.', '/'])) {
+            if let Some(path) = original(Path::new(argument)) {
+                *argument = path.display().to_string();
+            }
+        }
+        Ok(flags)
+    }
+
+    /// The description of the program in a saved run.
+    pub(crate) fn to_saved(&self) -> Result<SavedProgram, Exit> {
+        Ok(SavedProgram {
+            directory: std::env::current_dir().unwrap_or_default().display().to_string(),
+            hash: format!("{:016x}", self.prepare()?.runtime().fingerprint()),
+        })
+    }
+
+    /// Runs a test whose results are saved in `folder`. Prints its progress if it takes long.
+    pub(super) fn run_virtual(
+        &self,
+        saved: &SavedRun,
+        repeat: Repeat,
+        folder: &RunFolder,
+    ) -> Result<(Run, Checked), Exit> {
+        let options = &saved.options;
+        let directories = (folder.node_logs(), folder.node_files());
+        let config = self.config(self.prepare()?.clone(), options, saved.world_seed, directories)?;
+        let mut line = LiveLine::new();
+        let mut watch = |progress: Progress<'_>| {
+            line.tell(|| words(&progress));
+            interrupt::flow()
+        };
+        let result = repeat.run(options, &saved.plan(), config, &mut watch);
+        line.finish();
+        let run = result.map_err(|error| match &error {
+            ProgramError::Start(start) if start.is_usage() => Exit::usage(start),
+            _ => crash_with_logs(&error, folder),
+        })?;
+        let checked = self.judge(options, &run);
+        Ok((run, checked))
+    }
+
+    /// Runs one of many tests, without keeping its trace, its logs or its files.
+    pub(crate) fn run_unsaved(
+        &self,
+        options: &Options,
+        plan: &Plan,
+        world_seed: u64,
+        repeat: Repeat,
+    ) -> Result<(Run, Checked), Exit> {
+        let scratch = Scratch::create().map_err(|error| {
+            Exit::usage(format!("cannot write to {}: {error}; set TMPDIR", std::env::temp_dir().display()))
+        })?;
+        let directories = (scratch.path().to_owned(), scratch.path().join("files"));
+        let config = self.config(self.prepare()?.clone(), options, world_seed, directories)?;
+        let config = ProcessConfig { trace: false, ..config };
+        let mut run = repeat.run(options, plan, config, &mut |_| interrupt::flow()).map_err(Exit::crash)?;
+        // Only a repeated run has a trace. Its causes would single it out from the other seeds.
+        run.trace.clear();
+        let checked = self.judge(options, &run);
+        Ok((run, checked))
+    }
+
+    /// Recognizes and builds the program at the first call.
+    pub(super) fn prepare(&self) -> Result<&Program, Exit> {
+        if let Some(program) = self.prepared.get() {
+            return Ok(program);
+        }
+        let path = self.path()?;
+        let runtime = Runtime::prepare(path, &self.args, &mut |note| complain(note)).map_err(Exit::usage)?;
+        complain(format!("Running {} in virtual time ({})", path.display(), runtime.description()));
+        let step_timeout = Duration::from_secs(self.step_timeout.unwrap_or(STEP_TIMEOUT));
+        Ok(self.prepared.get_or_init(|| Program::new(runtime, step_timeout)))
+    }
+}
+
+impl Repeat {
+    fn run(
+        self,
+        options: &Options,
+        plan: &Plan,
+        config: ProcessConfig<Program>,
+        watch: &mut dyn FnMut(Progress<'_>) -> std::ops::ControlFlow<()>,
+    ) -> Result<Run, ProgramError> {
+        match self {
+            Self::Once => run_once(options, plan, config, watch),
+            Self::Twice => run_twice(options, plan, config, watch),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests of `--virtual`: unchanged programs in the simulator.
+
+use std::fs;
+
+use crate::{Ended, Folder};
+
+/// A counter on `seq-kv` with plain reads, for one client. The first argument is Python code that runs before each add.
+const COUNTER: &str = r#"
+import json, os, random, sys
+def send(dest, body):
+    print(json.dumps({"src": me, "dest": dest, "body": body}), flush=True)
+def reply(kind, **fields):
+    send(request["src"], dict(fields, type=kind, in_reply_to=request["body"]["msg_id"]))
+def ask(kind, **fields):
+    send("seq-kv", dict(fields, type=kind, key="total", msg_id=random.randrange(10**9)))
+request = None
+for line in sys.stdin:
+    message = json.loads(line)
+    body, me = message["body"], message["dest"]
+    if message["src"] != "seq-kv":
+        request = message
+        print("received", body["type"], file=sys.stderr)
+        if body["type"] == "add":
+            exec(" ".join(sys.argv[1:]))
+        reply("init_ok") if body["type"] == "init" else ask("read")
+    elif request is None or request["body"]["type"] == "init":
+        pass
+    elif body["type"] == "cas_ok":
+        reply("add_ok")
+    elif body.get("code") == 22:
+        ask("read")
+    elif request["body"]["type"] == "read":
+        reply("read_ok", value=body.get("value", 0))
+    else:
+        total = body.get("value", 0)
+        ask("cas", to=total + request["body"]["delta"], create_if_not_exists=True, **{"from": total})
+"#;
+
+fn with_counter() -> Folder {
+    let folder = Folder::new();
+    fs::write(folder.path("counter.py"), COUNTER).unwrap();
+    folder
+}
+
+/// Tests one node that runs `code` before each add.
+fn tested(code: &str) -> Ended {
+    let options = "--node-count 1 --time-limit 3 --seed 1 --step-timeout 1";
+    with_counter().quipu(&format!("test {options} --virtual --bin counter.py -- {code}"))
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
+    let folder = with_counter();
+    let options = "--node-count 1 --time-limit 9 --nemesis kill,pause --nemesis-interval 3 --seed 1";
+    let ended = folder.quipu(&format!("test {options} --virtual --bin counter.py --out run"));
+    let log = folder.read("run/node-logs/n0.log");
+    assert!(log.matches("received init").count() > 1, "the node must restart: {log}\n{ended:?}");
+    assert!(folder.read("run/history.jsonl").contains("pause"), "{ended:?}");
+
+    fs::write(folder.path("counter.py"), format!("{COUNTER}# changed")).unwrap();
+    fs::create_dir(folder.path("elsewhere")).unwrap();
+    let words = ["replay", "../run", "--out", "../again"];
+    let replayed = crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.path("elsewhere"));
+    assert_eq!(replayed.code, ended.code, "{replayed:?}");
+    assert!(replayed.stderr.contains("the program has changed"), "{replayed:?}");
+    for file in ["history.jsonl", "messages.jsonl", "node-logs/n0.log"] {
+        assert_eq!(folder.read(&format!("run/{file}")), folder.read(&format!("again/{file}")), "{file}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn explore_shrinks_a_failure_and_names_the_stale_read() {
+    let options = "--node-count 2 --time-limit 1 --seq-kv adversary --seeds 2 --shrink-runs 4";
+    let ended = with_counter().quipu(&format!("explore {options} --virtual --bin counter.py --json"));
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let shortest = &ended.json()["shortest"];
+    assert!(shortest["operations"].as_u64().unwrap() < 20, "{ended:?}");
+    let cause = shortest["results"]["causes"][0]["sentence"].as_str().unwrap();
+    assert!(cause.contains("an old state of seq-kv"), "{cause}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_program_that_cannot_be_simulated_is_told_the_cause() {
+    let cases = [
+        ("while True: pass", "it ran for 1 s of real time without waiting: an endless loop"),
+        ("print('x\\n' * 60000, flush=True)", "it printed more than 50000 lines on stdout"),
+        (
+            "open('../count', 'a').write('x'); ask('write', value=os.path.getsize('../count'))",
+            "it depends on",
+        ),
+        ("open('now', 'w'); ask('write', value=os.stat('now').st_mtime_ns)", "it reads the real clock"),
+    ];
+    for (code, cause) in cases {
+        let ended = tested(code);
+        assert_eq!(ended.code, Some(255), "{ended:?}");
+        assert!(ended.stderr.contains(&format!("n0 cannot run in virtual time: {cause}")), "{ended:?}");
+        assert!(ended.stderr.contains("to run it again: quipu test"), "{ended:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn mistakes_and_crashes_are_reported_as_in_real_time() {
+    let ended = tested("print('adding')");
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    assert!(ended.line("mistake").starts_with("n0 printed a line on stdout that is not a JSON object"));
+
+    let ended = tested("raise KeyError('sum')");
+    assert_eq!(ended.code, Some(255), "{ended:?}");
+    assert!(ended.line("mistake").starts_with("n0 exited by itself: exit status: 1"), "{ended:?}");
+    assert!(ended.stdout.contains("KeyError: 'sum'"), "{ended:?}");
+}
+
+#[test]
+fn virtual_time_is_refused_for_servers_and_implied_for_built_in_nodes() {
+    let folder = Folder::new();
+    let ended = folder.quipu("test --virtual --start true");
+    assert_eq!(ended.code, Some(254), "{ended:?}");
+    assert!(ended.stderr.contains("servers run in real time"), "{ended:?}");
+    assert_eq!(folder.quipu("test --virtual -w echo --time-limit 1").code, Some(0));
+}
