@@ -172,6 +172,7 @@ impl TestFlags {
             idle_nodes: self.idle_nodes,
             max_operations: self.max_operations,
             delivery: self.delivery,
+            thorough: self.strict,
             ..Options::default()
         };
         options.validate().map_err(Exit::usage)?;

@@ -3,13 +3,14 @@
 use super::find;
 use crate::check::{Checked, ReadCheck, Validity};
 use crate::history::{Options, Run};
-use crate::workload::{check, rules};
+use crate::workload::{check, check_goals, rules};
 
 /// Judges a run. Finds causes only if the trace was recorded.
 pub fn judge(options: &Options, run: &Run) -> Checked {
     let mut checked =
         if run.interrupted { unfinished(options, run) } else { check(options, &run.history, &run.faults) };
     checked.causes = find(options, run, &checked);
+    check_goals(options, run, &mut checked);
     checked
 }
 
