@@ -6,9 +6,12 @@
 //!
 //! Only this module reads the clock. It passes the time to the session, which is tested without a clock.
 //!
+//! Under `quipu test --virtual`, `lock_step.rs` replaces the thread, the loop and the clock.
+//!
 //! Left out: a limit on the length of a line. The process that started the node is trusted.
 
 mod input;
+mod lock_step;
 mod records;
 mod session;
 
@@ -36,6 +39,8 @@ const OUTPUT_WAITS_MAX: Duration = Duration::from_millis(10);
 ///
 /// Only messages are written to stdout. Faults in the input are logged to stderr. The exit code is 0 when stdin has
 /// ended, and 1 if stdout cannot be written.
+///
+/// Under `quipu test --virtual`, the same program runs in the simulator, which supplies the time and the seed.
 pub fn serve(make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
     serve_with(&Serving::default(), make)
 }
@@ -57,10 +62,14 @@ pub struct Serving {
 /// Like [`serve`], with options. The exit code is also 1 if the records cannot be read or written. The reason is logged
 /// to stderr.
 pub fn serve_with(serving: &Serving, make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
-    let seed = serving.seed.unwrap_or_else(seed_of_process);
-    let session = Session::new(make, seed, serving.seed.is_some());
+    let session = |seed| Session::new(make, serving.seed.unwrap_or(seed), serving.seed.is_some());
     let records_in = serving.records_in.as_deref();
-    match run_with(io::stdin(), io::stdout().lock(), io::stderr(), session, records_in) {
+    let served = if lock_step::is_requested() {
+        lock_step::run(&mut io::stdin().lock(), &mut io::stdout().lock(), session, records_in)
+    } else {
+        run_with(io::stdin(), io::stdout().lock(), io::stderr(), session(seed_of_process()), records_in)
+    };
+    match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // If stdout is closed, probably nobody reads stderr either.
