@@ -10,8 +10,11 @@ const LANGUAGE = new Set([
   "Math", "NaN", "Number", "Object", "Promise", "Proxy", "RangeError", "ReferenceError", "Reflect", "RegExp", "Set", "String", "Symbol",
   "SyntaxError", "TypeError", "URIError", "Uint16Array", "Uint32Array", "Uint8Array", "Uint8ClampedArray", "WeakMap", "WeakRef", "WeakSet",
   "decodeURI", "decodeURIComponent", "encodeURI", "encodeURIComponent", "isFinite", "isNaN", "parseFloat", "parseInt", "structuredClone",
-  "undefined",
+  "undefined", "TextDecoder", "TextEncoder", "atob", "btoa",
 ]);
+
+/** True for a global that programs may use, such as `Map`. */
+export const isOfLanguage = (/** @type {string} */ name) => LANGUAGE.has(name);
 
 /** Names that cannot be parameters of a function. */
 const RESERVED = new Set(["eval", "arguments"]);

@@ -68,6 +68,11 @@ class Engine {
     return this.#pool.run("laws", program, domain);
   }
 
+  /** Checks the requirements of a task on a program that has passed its runs. Returns an `Assessment`; see `requirements.js`. */
+  assess(program, { options, requires, laws }) {
+    return this.#pool.run("assess", program, { options, requires, laws });
+  }
+
   /** Measures a lesson of `quipu learn`. Returns its title and its sections as HTML. */
   lesson(name, seeds) {
     return this.#pool.run("lesson", name, seeds);

@@ -11,13 +11,21 @@
  * @property {[any, any]} results the results of both sides
  */
 
+/** @typedef {keyof typeof DOMAINS} Domain */
+
 /** The values to try, simple ones first. */
-const DOMAINS = {
+export const DOMAINS = {
   numbers: [1, 2, 5, 0],
   counts: [{ n0: 1 }, { n1: 2 }, { n0: 3 }, { n0: 2, n1: 1 }, {}],
 };
 
-/** @typedef {(a: any, b: any) => any} Merge */
+/** @typedef {(a: any, b: any) => any} Merge A merge that leaves its arguments unchanged. */
+
+/**
+ * Receives a node's `merge` and copies of its arguments before each call. If it returns an index, the call is
+ * skipped, and the argument with that index is the result.
+ * @typedef {(merge: Merge, args: any[]) => number | undefined} MergeWatcher
+ */
 
 /**
  * The laws. `count` is the number of values in the equation, and `compute` returns the results of its two sides.
@@ -32,9 +40,29 @@ export const LAWS = {
   },
 };
 
-/** Equal for equal values, whatever the order of their keys. */
-const canonical = (/** @type {any} */ value) =>
-  JSON.stringify(value, (_, item) => (item && typeof item === "object" && !Array.isArray(item) ? Object.entries(item).sort() : item));
+/**
+ * Returns a text that is equal for equal values, whatever the order of their keys.
+ * @param {any} value
+ * @returns {string}
+ */
+export function canonical(value) {
+  return JSON.stringify(value, (_, item) => {
+    if (typeof item === "bigint") return String(item);
+    if (item instanceof Set) return [...item].map(canonical).sort();
+    if (!item || typeof item !== "object" || Array.isArray(item)) return item;
+    const entries = item instanceof Map ? [...item] : Object.entries(item);
+    return entries.sort(([one], [other]) => (String(one) < String(other) ? -1 : 1));
+  });
+}
+
+/**
+ * Returns a deep copy of a state. An instance keeps its class.
+ * @param {any} value
+ */
+export function copyOf(value) {
+  if (!value || typeof value !== "object") return value;
+  return Object.setPrototypeOf(structuredClone(value), Object.getPrototypeOf(value));
+}
 
 /**
  * Returns all lists of `length` of the values, the ones with different values first.
@@ -68,14 +96,9 @@ export function counterexample(merge, law, domain) {
 /**
  * Returns the laws that a function breaks, each with its simplest example.
  * @param {Merge} merge
- * @param {keyof typeof DOMAINS} domain
+ * @param {any[]} values
  */
-export function brokenLaws(merge, domain) {
-  // The function may change its first argument, instead of returning a result.
-  const safe = (/** @type {any} */ a, /** @type {any} */ b) => {
-    const own = structuredClone(a);
-    return merge(own, structuredClone(b)) ?? own;
-  };
+export function brokenLaws(merge, values) {
   const laws = /** @type {BrokenLaw["law"][]} */ (Object.keys(LAWS));
-  return laws.map((law) => counterexample(safe, law, DOMAINS[domain])).filter((found) => found !== null);
+  return laws.map((law) => counterexample(merge, law, values)).filter((found) => found !== null);
 }

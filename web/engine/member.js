@@ -4,7 +4,7 @@
 
 import { copy, line, snapshot } from "./plain.js";
 import { generator } from "./random.js";
-import { Task } from "./task.js";
+import { Task, dropJobs, runJobs } from "./task.js";
 
 /**
  * The effects of a node. Times are in milliseconds.
@@ -16,6 +16,7 @@ import { Task } from "./task.js";
  * @property {(value: any) => void} persist
  * @property {(text: string) => void} log
  * @property {((error: ServiceError) => void)=} uncaught is told of a store's error that the program did not catch
+ * @property {import("./laws.js").MergeWatcher=} onMerge is told of each call of the program's function `merge`
  */
 
 /** Rounds of all loops in one step, after which a loop takes too long. */
@@ -73,6 +74,7 @@ export class Member {
     this.me = identity.me;
     this.cx = new Context(this, host, identity);
     this.program = program;
+    this.onMerge = host.onMerge;
   }
 
   start(now, recovered) {
@@ -123,6 +125,11 @@ export class Member {
     this.#timers.set(this.#host.timer(Math.max(1, ms)), wake);
   }
 
+  /** Runs the jobs of promises that were settled between steps. */
+  resume(now) {
+    this.#step(now, () => {});
+  }
+
   log(items) {
     this.#host.log(line(items));
   }
@@ -131,11 +138,22 @@ export class Member {
     return snapshot(this.cx.state);
   }
 
-  /** Runs one step: calls a function with two arguments. Errors that nobody catches end it: see `#failed`. */
+  /** Runs one step: a function with two arguments, and then the jobs of promises. Errors that nobody catches end it: see `#failed`. */
   #step(now, step, first, second, request) {
     this.now = now;
     this.cx.now = now;
     this.rounds = ROUNDS_MAX;
+    try {
+      this.#call(step, first, second, request);
+      runJobs();
+      for (const error of Task.takeUnhandled()) this.#failed(error);
+    } catch (error) {
+      dropJobs();
+      throw error;
+    }
+  }
+
+  #call(step, first, second, request) {
     try {
       const result = step(first, second);
       if (result instanceof Task) result.settled((good, error) => good || this.#failed(error, request));
@@ -143,7 +161,6 @@ export class Member {
     } catch (error) {
       this.#failed(error, request);
     }
-    for (const error of Task.takeUnhandled()) this.#failed(error);
   }
 
   /** A service's error is part of a run and ends one handler. Every other error is a mistake in the source. */
@@ -164,6 +181,7 @@ class Context {
   state = {};
   #member;
   #host;
+  #nodes;
   #answered = new Set();
   #stores = {};
 
@@ -171,8 +189,10 @@ class Context {
     this.#member = member;
     this.#host = host;
     this.me = me;
-    this.nodes = Object.freeze([...nodes]);
-    this.peers = Object.freeze(nodes.filter((node) => node !== me));
+    this.#nodes = nodes;
+    this.nodes = [...nodes];
+    this.peers = nodes.filter((node) => node !== me);
+    bindMethods(this);
   }
 
   /** Sends an event `{ type: "timer", name }` to this node after some milliseconds. */
@@ -189,7 +209,7 @@ class Context {
 
   /** Sends a message to another node. It may be lost, late or, rarely, doubled. */
   send(to, message) {
-    if (!this.nodes.includes(to)) throw new Error(`There is no node ${JSON.stringify(to)}.`);
+    if (!this.#nodes.includes(to)) throw new Error(`There is no node ${JSON.stringify(to)}.`);
     if (typeof message?.type !== "string") throw new TypeError("A message needs a `type`, for example `{ type: \"merge\" }`.");
     this.#host.send(to, copy(message, "message"));
   }
@@ -244,6 +264,7 @@ class Store {
   constructor(member, service) {
     this.#member = member;
     this.#service = service;
+    bindMethods(this);
   }
 
   read(key, byDefault) {
@@ -257,6 +278,14 @@ class Store {
   cas(key, from, to, { create = false } = {}) {
     const body = { type: "cas", key: copy(key, "key"), from: copy(from, "from"), to: copy(to, "to"), create_if_not_exists: create };
     return this.#member.ask(this.#service, body);
+  }
+}
+
+/** Lets programs detach the methods of an object, as in `const { send, reply } = cx`. */
+function bindMethods(object) {
+  const prototype = Object.getPrototypeOf(object);
+  for (const name of Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor")) {
+    Object.defineProperty(object, name, { value: prototype[name].bind(object) });
   }
 }
 

@@ -2,6 +2,8 @@
 #
 # The same code runs in the simulator and, with `stdio.py`, in downloaded programs.
 
+import asyncio as _asyncio
+import collections as _collections
 import json as _json
 
 
@@ -19,23 +21,85 @@ class Event(dict):
     request = None
 
 
-class Answer:
-    """Something that `await` waits for."""
+class _Loop(_asyncio.AbstractEventLoop):
+    """The event loop of one node. It takes its time and timers from the node, so `asyncio` works in virtual time."""
 
-    def __init__(self):
-        self.is_there, self.value, self.error, self.wake, self.call = False, None, None, None, None
+    # The number of callbacks in one step after which tasks count as endless.
+    CALLBACKS_MAX = 1_000_000
 
-    def __await__(self):
-        if not self.is_there:
-            yield self
-        if self.error:
-            raise self.error
-        return self.value
+    def __init__(self, member):
+        self.member, self.ready = member, _collections.deque()
+        self.tasks, self.finished, self.errors = set(), [], []
 
-    def arrive(self, value=None, error=None):
-        self.is_there, self.value, self.error = True, value, error
-        if self.wake:
-            self.wake()
+    def run(self, callback, *args):
+        """Runs a callback and all that it causes at this moment. Returns the tasks with errors that nobody has seen."""
+        outer = _asyncio._get_running_loop()
+        _asyncio._set_running_loop(self)
+        try:
+            callback(*args)
+            for _ in range(self.CALLBACKS_MAX):
+                if self.errors:
+                    raise self.errors.pop()
+                if not self.ready:
+                    break
+                handle = self.ready.popleft()
+                if not handle.cancelled():
+                    handle._run()
+            else:
+                raise RuntimeError("Tasks wake each other without end. Wait with `await cx.sleep(ms)`.")
+        finally:
+            _asyncio._set_running_loop(outer)
+        finished, self.finished = self.finished, []
+        self.tasks.difference_update(finished)
+        return [task for task in finished if task._log_traceback]
+
+    def call_soon(self, callback, *args, context=None):
+        self.ready.append(_asyncio.Handle(callback, args, self, context))
+        return self.ready[-1]
+
+    def call_later(self, delay, callback, *args, context=None):
+        handle = _asyncio.Handle(callback, args, self, context)
+        self.member.wake(1000 * delay, lambda: self.ready.append(handle))
+        return handle
+
+    def call_at(self, when, callback, *args, context=None):
+        return self.call_later(when - self.time(), callback, *args, context=context)
+
+    def time(self):
+        return self.member.now / 1000
+
+    def create_future(self):
+        return _asyncio.Future(loop=self)
+
+    def create_task(self, coroutine, **options):
+        task = _asyncio.Task(coroutine, loop=self, **options)
+        self.tasks.add(task)
+        task.add_done_callback(self.finished.append)
+        return task
+
+    def call_exception_handler(self, context):
+        # The other reports come from the garbage collector, at times that do not depend on the seed.
+        if "handle" in context:
+            self.errors.append(context["exception"])
+
+    def get_debug(self):
+        return False
+
+    def is_running(self):
+        return True
+
+    def is_closed(self):
+        return False
+
+
+def _settle(future, value=None, error=None):
+    """Completes a future, unless its waiter has cancelled it."""
+    if future.cancelled():
+        return
+    if error:
+        future.set_exception(error)
+    else:
+        future.set_result(value)
 
 
 class Member:
@@ -43,52 +107,49 @@ class Member:
 
     def __init__(self, node, host, me, nodes, draw):
         self.node, self.host, self.now = node, host, 0
-        self.cx = Context(self, me, nodes, draw)
+        self.cx, self.loop = Context(self, me, nodes, draw), _Loop(self)
         self.waiting, self.timers, self.answered = {}, {}, set()
 
     def start(self, now, recovered):
-        self.handle(now, {"type": "start", "recovered": recovered})
+        self.step(now, self.handle, {"type": "start", "recovered": recovered})
 
     def request(self, now, number, body):
-        self.handle(now, body, number)
+        self.step(now, self.handle, body, number)
 
     def peer(self, now, sender, body):
-        self.handle(now, {**body, "from": sender})
+        self.step(now, self.handle, {**body, "from": sender})
 
     def timer(self, now, number):
-        timer = self.timers.pop(number)
-        self.now = self.cx.now = now
-        if isinstance(timer, Answer):
-            timer.arrive()
-        else:
-            self.handle(now, {"type": "timer", "name": timer})
+        self.step(now, self.timers.pop(number))
 
     def answer(self, now, question, code, value):
-        self.now = self.cx.now = now
-        answer = self.waiting.pop(question)
-        answer.arrive(value, ServiceError(code, value, answer.call) if code else None)
+        future, call = self.waiting.pop(question)
+        self.step(now, _settle, future, value, ServiceError(code, value, call) if code else None)
 
-    def handle(self, now, body, request=None):
+    def wake(self, ms, callback):
+        # At least 1 ms, so that time passes in every loop.
+        self.timers[self.host.timer(max(1, ms))] = callback
+
+    def step(self, now, callback, *args):
         self.now = self.cx.now = now
+        for task in self.loop.run(callback, *args):
+            self.failed(task.exception(), getattr(task, "event", None))
+
+    def handle(self, body, request=None):
         event = Event(body)
         event.request = request
         coroutine = self.node(event, self.cx)
         # A function without `async` has ended already.
-        if hasattr(coroutine, "send"):
-            self.advance(coroutine, event)
+        if _asyncio.iscoroutine(coroutine):
+            self.loop.create_task(coroutine).event = event
 
-    def advance(self, coroutine, event):
-        """Runs a coroutine up to its first wait that is not over."""
-        try:
-            answer = coroutine.send(None)
-            answer.wake = lambda: self.advance(coroutine, event)
-        except StopIteration:
-            pass
-        except ServiceError as error:
-            # An error of a service is part of a run. It ends one handler, and leaves open what that has done.
-            self.uncaught(error)
-            if event.request is not None and event.request not in self.answered:
-                self.cx.reply(event, {"type": "error", "code": 13, "text": f"not caught: {error}"})
+    def failed(self, error, event):
+        """An error of a service is part of a run. It ends one handler, and leaves open what that has done."""
+        if not isinstance(error, ServiceError):
+            raise error
+        self.uncaught(error)
+        if event is not None and event.request is not None and event.request not in self.answered:
+            self.cx.reply(event, {"type": "error", "code": 13, "text": f"not caught: {error}"})
 
     def uncaught(self, error):
         self.host.log(f"not caught: {error}")
@@ -105,13 +166,13 @@ class Context:
 
     def after(self, ms, name):
         """Sends an event `{"type": "timer", "name": name}` to this node after some milliseconds."""
-        self._member.timers[self._host.timer(max(1, ms))] = name
+        self._member.wake(ms, lambda: self._member.handle({"type": "timer", "name": name}))
 
     def sleep(self, ms):
         """Waits for some milliseconds."""
-        answer = Answer()
-        self._member.timers[self._host.timer(max(1, ms))] = answer
-        return answer
+        future = self._member.loop.create_future()
+        self._member.wake(ms, lambda: _settle(future))
+        return future
 
     def send(self, to, message):
         """Sends a message to another node. It may be lost, late or, rarely, doubled."""
@@ -155,10 +216,9 @@ class Store:
         self._member, self._service = member, service
 
     def _ask(self, **body):
-        answer = Answer()
-        answer.call = body["type"]
-        self._member.waiting[self._member.host.ask(self._service, _json.dumps(body))] = answer
-        return answer
+        future = self._member.loop.create_future()
+        self._member.waiting[self._member.host.ask(self._service, _json.dumps(body))] = future, body["type"]
+        return future
 
     async def read(self, key, default=None):
         try:

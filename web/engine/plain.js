@@ -19,7 +19,8 @@ export function copy(value, name) {
     case "object":
       if (value === null) return null;
       if (Array.isArray(value)) return value.map((item, index) => copy(item, `${name}[${index}]`));
-      if (isPlainObject(value)) return copyObject(value, name);
+      if (typeof value.toJSON === "function") return copy(value.toJSON(), name);
+      if (isPlainObject(value) || isRecord(value)) return copyObject(value, name);
       break;
   }
   throw new TypeError(`${name} must be plain data, but it is ${kind(value)}.`);
@@ -27,7 +28,7 @@ export function copy(value, name) {
 
 function copyObject(value, name) {
   const result = {};
-  for (const key in value) {
+  for (const key of Object.keys(value)) {
     const item = value[key];
     if (typeof item === "string" || Number.isFinite(item)) result[key] = item;
     else if (item !== undefined) result[key] = copy(item, `${name}.${key}`);
@@ -39,6 +40,11 @@ const isPlainObject = (value) => {
   const prototype = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;
 };
+
+/** True for an instance of a program's class that has public fields. */
+const isRecord = (value) =>
+  Object.prototype.toString.call(value) === "[object Object]" && Object.keys(value).length > 0 &&
+  !(value instanceof Task) && !value.constructor?.title;
 
 function kind(value) {
   // The page is minified, so classes have other names there.

@@ -65,9 +65,11 @@ class Program {
 
   /** Returns the source's function `merge`, or undefined. */
   merge() {
-    const merge = attempt(this.python, this.sandbox.merge);
-    return merge && ((one, other) => JSON.parse(attempt(this.python, merge, JSON.stringify(one), JSON.stringify(other))));
+    return attempt(this.python, this.sandbox.merge) ? this.callMerge : undefined;
   }
+
+  /** Calls the function `merge` that was last selected or observed. */
+  callMerge = (one, other) => JSON.parse(attempt(this.python, this.sandbox.call_merge, JSON.stringify(one), JSON.stringify(other)));
 }
 
 /** Calls a function of Python. Its errors name a line of the learner's source. */
@@ -83,21 +85,27 @@ function attempt(python, call, ...args) {
 /** One node; it has the methods of `Member` in `member.js`. */
 class Member {
   now = 0;
+  #isRunning = true;
   #program;
   #member;
 
   constructor(program, host, { me, nodes, seed }) {
+    // The garbage collector runs the `finally` blocks of stopped nodes, at any time. They must have no effect.
+    const during = (effect) => (...args) => (this.#isRunning ? effect(...args) : 0);
     const texts = {
-      ...host,
-      send: (to, body) => host.send(to, JSON.parse(body)),
-      reply: (request, body) => host.reply(request, JSON.parse(body)),
-      ask: (service, body) => host.ask(service, JSON.parse(body)),
-      persist: (value) => host.persist(JSON.parse(value)),
+      log: during(host.log),
+      timer: during(host.timer),
+      send: during((to, body) => host.send(to, JSON.parse(body))),
+      reply: during((request, body) => host.reply(request, JSON.parse(body))),
+      ask: during((service, body) => host.ask(service, JSON.parse(body))),
+      persist: during((value) => host.persist(JSON.parse(value))),
       uncaught: (call, code, message, line) => host.uncaught({ call, code, message, line: line ?? null }),
+      onMerge: host.onMerge ? (...args) => host.onMerge(program.callMerge, args.map((text) => JSON.parse(text))) : false,
     };
     this.me = me;
     this.#program = program;
     this.#member = attempt(program.python, program.sandbox.start, texts, me, nodes, generator(seed), seed);
+    this.#isRunning = false;
   }
 
   start(now, recovered) {
@@ -127,6 +135,11 @@ class Member {
   #step(method, now, ...args) {
     this.now = now;
     const texts = args.map((value) => JSON.stringify(value));
-    attempt(this.#program.python, this.#program.sandbox.step, this.#member, method, now, ...texts);
+    this.#isRunning = true;
+    try {
+      attempt(this.#program.python, this.#program.sandbox.step, this.#member, method, now, ...texts);
+    } finally {
+      this.#isRunning = false;
+    }
   }
 }

@@ -1,11 +1,14 @@
 // Compiles a learner's source for the simulator.
 //
-// Equal events give equal effects: the source sees no clock, no ambient randomness, no network and no job queue.
+// Equal events give equal effects: the source sees virtual time and seeded randomness, and no network.
 
-import { MemoryLimit, allocate, closeWorker, countingConstructors, foreignNames, sized } from "./guard.js";
+import * as coroutines from "./coroutines.js";
+import { GLOBAL_NAMES, globalsOf } from "./globals.js";
+import { MemoryLimit, allocate, closeWorker, countingConstructors, foreignNames, isOfLanguage, sized } from "./guard.js";
+import { copyOf } from "./laws.js";
 import { CLASSES, Member } from "./member.js";
 import { line as shown } from "./plain.js";
-import { HELPERS, SourceError, rewrite } from "./rewrite.js";
+import { SourceError, rewrite } from "./rewrite.js";
 import { Task, awaited } from "./task.js";
 
 const FILE = "your-node.js";
@@ -20,15 +23,17 @@ export class Program {
   #evaluate;
 
   constructor(source) {
-    closeWorker([...CLASSES, Task, awaited, sized, ...Object.values(REFUSED)]);
-    const known = [...Object.values(HELPERS), "console", "Math", "Date", "Promise", ...Object.keys(CONSTRUCTORS), ...Object.keys(REFUSED)];
-    const names = [...known, ...foreignNames().filter((name) => !known.includes(name))];
+    closeWorker([...CLASSES, ...Object.values(SHARED)]);
+    const { code, runtime, assigned } = rewrite(source);
+    // An undeclared variable becomes a parameter, so that each node has its own.
+    const undeclared = assigned.filter((name) => !isOfLanguage(name));
+    const names = new Set([runtime, ...GLOBAL_NAMES, ...Object.keys(SHARED), ...foreignNames(), ...undeclared]);
     // A function of its own, so that the source may use the names of its parameters.
-    const text = `"use strict";return (function () {${rewrite(source)}\n;return ${RESULT};})();`;
+    const text = `"use strict";return (function () {${code}\n;return ${RESULT};})();`;
     try {
       this.#evaluate = new Function(...names, `${text}\n//# sourceURL=${FILE}`);
     } catch (error) {
-      throw new SourceError(`Syntax error: ${error.message}.`, lineOfName(source, error.message));
+      throw new SourceError(`Syntax error: ${error.message}.`, null);
     }
   }
 
@@ -40,7 +45,8 @@ export class Program {
   /** Returns the source's function `merge`, or undefined. */
   merge() {
     const identity = { me: "n0", nodes: ["n0", "n1", "n2"], seed: 0 };
-    return this.functions(this.member({ log() {} }, identity)).merge;
+    const merge = this.functions(this.member({ log() {}, timer: () => 0 }, identity)).merge;
+    return merge && pure(merge);
   }
 
   /** Evaluates the source for one node and returns its function. */
@@ -52,36 +58,40 @@ export class Program {
 
   /** Evaluates the source for one node. Returns its functions `node` and `merge`, as far as it has them. */
   functions(member) {
-    const math = Object.defineProperties(Object.create(Math), { random: { value: member.random } });
-    const console = { log: (...items) => member.log(items) };
-    for (const name of ["debug", "info", "warn", "error"]) console[name] = console.log;
     const round = (line) => {
       allocate(1);
       if (--member.rounds < 0) throw new EndlessLoop(`The loop in line ${line} takes too long. Does it end? One event may cause a million rounds of loops.`, { cause: line });
     };
-    const date = { now: () => member.now };
-    return this.#evaluate(Task.run, round, awaited, sized, console, math, date, Task, ...Object.values(CONSTRUCTORS), ...Object.values(REFUSED));
+    const observed = (merge) => (member.onMerge && typeof merge === "function" ? watched(merge, member) : merge);
+    return this.#evaluate({ ...coroutines, awaited, sized, round, observed }, ...globalsOf(member), ...Object.values(SHARED));
   }
 }
+
+/** Returns a `merge` that leaves its arguments unchanged. The original may change its first one and return nothing. */
+const pure = (merge) => (a, b) => {
+  const own = copyOf(a);
+  return merge(own, copyOf(b)) ?? own;
+};
+
+/** Returns a `merge` that reports each call to the host, which may suppress it. */
+const watched = (merge, member) => (...args) => {
+  const argument = member.onMerge(pure(merge), args.slice(0, 2).map(copyOf));
+  return argument === undefined ? merge(...args) : args[argument];
+};
 
 const refusal = (text) => () => {
   throw new Error(text);
 };
-const NO_TIMERS = refusal("Time is simulated here. Use `cx.after(ms, name)` or `await cx.sleep(ms)`.");
 const NO_NETWORK = refusal("A node talks to others with `cx.send` only.");
 
 /** The value that the evaluated source returns. */
 const RESULT = "{ node: typeof node === \"function\" ? node : undefined, merge: typeof merge === \"function\" ? merge : undefined }";
 
-const CONSTRUCTORS = countingConstructors();
-
-/** Globals that would make a run depend on more than its seed, each with an explanation. */
-const REFUSED = {
-  setTimeout: NO_TIMERS,
-  setInterval: NO_TIMERS,
-  setImmediate: NO_TIMERS,
-  queueMicrotask: NO_TIMERS,
-  requestAnimationFrame: NO_TIMERS,
+/** The globals that are the same for all nodes. Those that would leave the simulation throw an explanation. */
+const SHARED = {
+  ...countingConstructors(),
+  Promise: Task,
+  requestAnimationFrame: refusal("A node has no screen. Use `cx.after(ms, name)` or `await cx.sleep(ms)`."),
   fetch: NO_NETWORK,
   XMLHttpRequest: NO_NETWORK,
   WebSocket: NO_NETWORK,
@@ -112,11 +122,3 @@ const HEADER_LINES = (() => {
     return Number(error.stack.match(/your-node\.js:(\d+)/)?.[1] ?? 1) - 1;
   }
 })();
-
-/** The last line with the name in an error such as "Identifier 'x' has already been declared" or "redeclaration of let x". */
-function lineOfName(source, message) {
-  const name = message.match(/(?:'|^redeclaration of \w+ )([\w$]+)/)?.[1];
-  const lines = source.split("\n");
-  const index = name ? lines.findLastIndex((text) => new RegExp(`(^|[^\\w$])${name.replace("$", "\\$")}([^\\w$]|$)`).test(text)) : -1;
-  return index < 0 ? null : index + 1;
-}

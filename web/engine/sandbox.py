@@ -1,9 +1,10 @@
 # Compiles a learner's source for the simulator, in Pyodide. The global `runtime` is the text of `node.py`.
 
 import ast
-import asyncio
 import builtins
+import copy
 import json
+import os
 import random
 import re
 import sys
@@ -24,7 +25,7 @@ def refuse_sleep(*_):
     raise RuntimeError("Time is simulated here. Use `await cx.sleep(ms)`.")
 
 
-time.sleep = asyncio.sleep = refuse_sleep
+time.sleep = refuse_sleep
 
 
 def refuse_files(*_, **__):
@@ -33,7 +34,11 @@ def refuse_files(*_, **__):
 
 # The present moment in milliseconds. Copies of the module `time` read it, too.
 clock = [0]
-time.time = lambda: clock[0] / 1000
+time.time = time.monotonic = time.perf_counter = lambda: clock[0] / 1000
+time.time_ns = time.monotonic_ns = time.perf_counter_ns = lambda: round(clock[0] * 1_000_000)
+
+# The modules `uuid` and `secrets` draw from the seed, too.
+os.urandom = random._urandom = random.randbytes
 
 # The ways to JavaScript, and from there to the network.
 CLOSED = {"js", "pyodide", "pyodide_js", "_pyodide", "_pyodide_core", "ctypes"}
@@ -46,7 +51,7 @@ def own_import():
     """Returns an `import` that gives a node copies of modules. Nodes could share the originals, instead of sending messages."""
     copies = {}
 
-    def copy(name, *rest):
+    def import_copy(name, *rest):
         if name.split(".")[0] in CLOSED:
             raise ImportError(f"A node cannot import `{name}`.")
         module = builtins.__import__(name, *rest)
@@ -55,11 +60,46 @@ def own_import():
             copies[module.__name__].__dict__.update(module.__dict__)
         return copies[module.__name__]
 
-    return copy
+    return import_copy
 
 
-class CountRounds(ast.NodeTransformer):
-    """Puts a call of `_round(line)` into each loop."""
+def is_shared(target):
+    """True for a module, class or function of the standard library, of which all nodes see the same one."""
+    if isinstance(target, types.ModuleType):
+        return sys.modules.get(target.__name__) is target
+    if not isinstance(target, (type, types.FunctionType)):
+        return False
+    return getattr(sys.modules.get(target.__module__), target.__qualname__.split(".")[0], None) is not None
+
+
+def unshared(target):
+    """Returns an object whose attribute is about to change, unless nodes could share state in it."""
+    if is_shared(target):
+        raise TypeError(f"Cannot change `{target.__name__}`, because all nodes share it. Send messages instead.")
+    return target
+
+
+def passed_through(function, node):
+    """Returns the expression `function(node)`."""
+    return ast.copy_location(ast.Call(ast.Name(function, ast.Load()), [node], []), node)
+
+
+class Instrument(ast.NodeTransformer):
+    """Lets the sandbox see each round of a loop, each assignment to an attribute, and each call of `merge`."""
+
+    def visit_Attribute(self, attribute):
+        self.generic_visit(attribute)
+        if not isinstance(attribute.ctx, ast.Load):
+            attribute.value = passed_through("_unshared", attribute.value)
+        return attribute
+
+    def visit_Call(self, call):
+        def observed(node):
+            return passed_through("_observed", node) if isinstance(node, ast.Name) and node.id == "merge" else node
+
+        self.generic_visit(call)
+        call.func, call.args = observed(call.func), [observed(argument) for argument in call.args]
+        return call
 
     def visit_While(self, loop):
         self.generic_visit(loop)
@@ -69,6 +109,9 @@ class CountRounds(ast.NodeTransformer):
 
     visit_For = visit_While
 
+
+# `dataclasses` looks up the module of a class.
+sys.modules["node"] = types.ModuleType("node")
 
 RUNTIME = compile(runtime, "node.py", "exec")
 
@@ -86,13 +129,42 @@ def line_of(error):
     return lines[-1] if lines else None
 
 
+class Merges:
+    """Lets JavaScript test a function `merge`. It sees states as JSON, while `merge` gets them in their own types."""
+
+    def __init__(self):
+        self.merge, self.states = None, {}
+
+    def export(self, state):
+        text = json.dumps(state, default=plain)
+        self.states[json.dumps(json.loads(text), sort_keys=True)] = copy.deepcopy(state)
+        return text
+
+    def call(self, *texts):
+        values = map(json.loads, texts)
+        one, other = (copy.deepcopy(self.states.get(json.dumps(value, sort_keys=True), value)) for value in values)
+        # The function may change its first argument, instead of returning a result.
+        result = self.merge(one, other)
+        return self.export(one if result is None else result)
+
+    def watched(self, merge, watcher):
+        """Returns a `merge` that reports each call. The watcher may choose an argument as the result."""
+
+        def call(*args, **options):
+            self.merge = self.merge or merge
+            argument = watcher(*map(self.export, args[:2]))
+            return merge(*args, **options) if argument is None else args[argument]
+
+        return call if callable(merge) else merge
+
+
 class Sandbox:
     """The nodes of one run."""
 
     def __init__(self, source):
-        tree = ast.fix_missing_locations(CountRounds().visit(ast.parse(source, FILE)))
+        tree = ast.fix_missing_locations(Instrument().visit(ast.parse(source, FILE)))
         self.code = compile(tree, FILE, "exec")
-        self.rounds, self.forgotten = ROUNDS_MAX, None
+        self.rounds, self.forgotten, self.merges = ROUNDS_MAX, None, Merges()
         warnings.simplefilter("always", RuntimeWarning)
         warnings.showwarning = self.warn
 
@@ -106,18 +178,21 @@ class Sandbox:
         if self.rounds < 0:
             raise Stop(f"The loop in line {line} takes too long. Does it end? One event may cause a million rounds of loops.", line)
 
-    def module(self, log, seed, own):
+    def module(self, log, seed, own, watcher=None):
         """Evaluates the source anew, so variables outside the function belong to one node. Returns its names."""
         random.seed(seed)
         names = {"__name__": "node", "_round": self.round, "print": log, "ServiceError": own["ServiceError"]}
+        names["_unshared"] = unshared
+        names["_observed"] = lambda merge: self.merges.watched(merge, watcher) if watcher else merge
         names["__builtins__"] = {**vars(builtins), "__import__": own_import(), "open": refuse_files}
+        names["__builtins__"]["setattr"] = lambda target, name, value: setattr(unshared(target), name, value)
         exec(self.code, names)
         return names
 
     def start(self, host, me, nodes, draw, seed):
         """Creates a node."""
         own = own_runtime()
-        names = self.module(lambda *items, **_: host.log(" ".join(map(str, items))), seed, own)
+        names = self.module(lambda *items, **_: host.log(" ".join(map(str, items))), seed, own, host.onMerge)
         if "node" not in names:
             raise Stop("The source has no function `node(event, cx)`.", None)
 
@@ -131,9 +206,13 @@ class Sandbox:
         return Learner(names["node"], host, me, nodes.to_py(), draw)
 
     def merge(self):
-        """Returns the function `merge` of the source, with arguments and result as JSON, or None."""
-        merge = self.module(lambda *_: None, 0, own_runtime()).get("merge")
-        return merge and (lambda one, other: json.dumps(merge(json.loads(one), json.loads(other))))
+        """Selects the top-level function `merge` for `call_merge`. Returns false if there is none."""
+        self.merges.merge = self.module(lambda *_, **__: None, 0, own_runtime()).get("merge")
+        return callable(self.merges.merge)
+
+    def call_merge(self, one, other):
+        self.rounds = ROUNDS_MAX
+        return self.merges.call(one, other)
 
     def step(self, member, method, now, *arguments):
         self.rounds, self.forgotten = ROUNDS_MAX, None
@@ -152,9 +231,16 @@ def problem(error):
     if isinstance(error, MemoryError):
         return json.dumps([None, line_of(error)])
     text = str(error).removeprefix("Error: ")
-    if re.search(r"\b(coroutine|Answer)\b", text):
+    if re.search(r"\b(coroutine|Future)\b", text):
         text += "; is an `await` missing?"
     return json.dumps([text if type(error).__name__ == "JsException" else f"{type(error).__name__}: {text}", line_of(error)])
+
+
+def plain(value):
+    """The JSON form of a value that has none of its own."""
+    if isinstance(value, (set, frozenset)):
+        return sorted(value, key=str)
+    return vars(value) if type(value).__module__ == "node" and hasattr(value, "__dict__") else str(value)
 
 
 def state(member):

@@ -1,10 +1,13 @@
 // The calls that a worker runs: tests of one node in Quipu's simulator.
 
 import * as module from "../module/quipu_web.js";
-import { brokenLaws } from "./laws.js";
+import { observeMerge } from "./merges.js";
 import { Nodes } from "./nodes.js";
+import { snapshot } from "./plain.js";
 import * as python from "./python.js";
+import { assess } from "./requirements.js";
 import { Program, problemOf } from "./runtime.js";
+import { SceneError, Stage } from "./scenes.js";
 
 export { start as startPython } from "./python.js";
 
@@ -43,6 +46,20 @@ async function run(program, call, settings) {
   }
 }
 
+/** Returns the program on the cluster of a task, for scripted runs. */
+async function stageOf(program, options) {
+  return new Stage(await compile(program), options, (recorded, setup) => {
+    const nodes = (globalThis.quipuNodes = new Nodes(recorded));
+    const trace = module.cluster(undefined, JSON.stringify(setup));
+    if (!nodes.problem) return JSON.parse(trace);
+    const { line, message } = nodes.problem;
+    throw new SceneError(`The code fails in a run that checks the task's requirements${line ? `, in line ${line}` : ""}. ${message}`);
+  });
+}
+
+/** The cluster on which the laws of a merge are observed. */
+const LAWS_CLUSTER = { workload: "g-counter", nodeCount: 3 };
+
 const NOTHING = { valid: false, verdict: "The node does not run.", summary: [], results: {}, story: [], page: "" };
 
 /** The requests that nodes did not serve often enough: see `--node-availability`. */
@@ -80,11 +97,20 @@ export const calls = {
   /** Returns the broken laws of the program's function `merge`, or null if there is none that works. */
   async laws(program, domain) {
     try {
-      const merge = (await compile(program)).merge();
-      return merge ? brokenLaws(merge, domain) : null;
+      return snapshot(observeMerge(await stageOf(program, LAWS_CLUSTER), domain).broken);
     } catch (error) {
       if (error instanceof WebAssembly.RuntimeError) throw error;
       return null;
+    }
+  },
+
+  /** Checks the requirements of a task, and recognizes the node's techniques: see `requirements.js`. */
+  async assess(program, task) {
+    try {
+      return assess(await stageOf(program, task.options), task);
+    } catch (error) {
+      if (!(error instanceof SceneError)) throw error;
+      return { unmet: [error.message], techniques: [] };
     }
   },
 

@@ -6,6 +6,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
 import { Member } from "./member.js";
+import { whenJobsWait } from "./task.js";
 
 const ANSWER_WITHIN = 1000;
 const DISK = "node.json";
@@ -55,6 +56,8 @@ function start() {
   member = new Member({ node: () => node }, host, { ...identity, seed: Math.floor(Math.random() * 2 ** 32) });
   member.start(now(), existsSync(DISK) ? JSON.parse(readFileSync(DISK, "utf8")) : null);
 }
+
+whenJobsWait(() => queueMicrotask(() => member.resume(now())));
 
 createInterface({ input: process.stdin }).on("line", (text) => {
   const { src, body } = JSON.parse(text);

@@ -72,7 +72,7 @@ const MISTAKES = {
   "a wrong reply": ["function node(event, cx) {\n  if (event.type === 'read')\n    cx.reply(event, { type: 'read_ok' });\n}", 3, /`value` is missing/],
   "a message that is no plain data": ["function node(event, cx) {\n  cx.send(cx.peers[0], { type: 'x', all: new Set([1]) });\n}", 2, /\[\.\.\.set\]/],
   "a message with the wrong object": ["function node(event, cx) {\n  cx.send(cx.peers[0], { type: 'x', counts: cx });\n}", 2, /message\.counts must be plain data, but it is the node's `cx`/],
-  "a clock": ["function node(event, cx) {\n  setTimeout(() => {}, 5);\n}", 2, /cx\.after/],
+  "a network": ["function node(event, cx) {\n  fetch('/');\n}", 2, /cx\.send/],
   "messages that multiply": ["function node(event, cx) {\n  for (const peer of cx.peers) cx.send(peer, { type: 'x' });\n}", null, /ever more messages/],
 };
 
