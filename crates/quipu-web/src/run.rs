@@ -10,7 +10,8 @@ use quipu_harness::report::{results, summary};
 use quipu_harness::run::explore::{Judged, explore};
 use quipu_harness::run::shrink::{Failing, shrink};
 use quipu_harness::run::{simulate_watched, world_seed};
-use quipu_lessons::trim;
+use quipu_lessons::{Reading, mark_culprit, shorten};
+use quipu_sim::TraceKind;
 use serde::Serialize;
 use serde_json::Value as Json;
 
@@ -22,9 +23,6 @@ const SHRINK_OPERATIONS: usize = 200_000;
 
 /// The largest number of sentences of a run that is told in full. Of a longer one, only the cause is told.
 const SENTENCES_MAX: usize = 80;
-
-/// The largest number of messages in the shortest failure, beyond which repeated ones are left out.
-const MESSAGES_MAX: usize = 40;
 
 /// One test with its explanation.
 #[derive(Clone, Debug, Serialize)]
@@ -52,6 +50,23 @@ pub struct Line {
     pub text: String,
     /// True if it describes the message that decided the failure or, without a known cause, the first wrong answer.
     pub guilty: bool,
+    /// The messages that it describes: none, one, or a request to a store and its answer.
+    pub messages: Vec<Arrow>,
+}
+
+/// A message in the picture of a story.
+#[derive(Clone, Debug, Serialize)]
+pub struct Arrow {
+    /// The sender.
+    pub from: String,
+    /// The receiver.
+    pub to: String,
+    /// The content in a few words.
+    pub label: String,
+    /// True if it never arrived.
+    pub lost: bool,
+    /// The value that the receiver shows after it, if that is known.
+    pub value: Option<String>,
 }
 
 /// The outcome of many seeds.
@@ -73,8 +88,6 @@ pub struct Shortest {
     pub seed: u64,
     /// The run in sentences.
     pub story: Vec<Line>,
-    /// Its space-time diagram, a standalone SVG.
-    pub picture: Option<String>,
     /// Its page, a whole HTML document.
     pub page: String,
 }
@@ -94,7 +107,7 @@ pub fn test(subject: &Subject, options: &Options, command: &str, files: &[String
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, told),
+        story: lines(&run, &checked, told, &[]),
     })
 }
 
@@ -128,20 +141,14 @@ pub fn shortest(subject: &Subject, options: &Options) -> Result<Option<Shortest>
         operations += failing.script.operations.len();
         if operations > SHRINK_OPERATIONS { ControlFlow::Break(()) } else { subject.flow() }
     });
-    let Failing { options, script, world_seed, .. } = shortest;
-    let (mut run, checked) = run_once(subject, &options, &Plan::Script(script), world_seed, true)?;
-    trim(&mut run, false);
-    if run.trace.len() > 2 * MESSAGES_MAX {
-        trim(&mut run, true);
-    }
+    let (options, plan) = (&shortest.options, Plan::Script(shortest.script.clone()));
+    let (mut run, mut checked) = run_once(subject, options, &plan, shortest.world_seed, true)?;
+    let readings = mark_culprit(&shortest, &subject.make, &run, &mut checked);
+    shorten(&mut run, &checked);
     let told = story::tell(&run, &checked);
     let labels = RunLabels { node: &subject.label, command: "", is_virtual: true, files: &[] };
-    let mut data = PageData::from_run(&options, labels, &run, &checked, &told);
-    let page = page::render(&data);
-    // Times in the picture start at the first request.
-    data.began = data.operations.first().map_or(data.began, |operation| operation.invoked);
-    let picture = page::diagram_svg(&data);
-    Ok(Some(Shortest { seed: options.seed, story: lines(&run, &checked, told), picture, page }))
+    let page = page::render(&PageData::from_run(options, labels, &run, &checked, &told));
+    Ok(Some(Shortest { seed: options.seed, story: lines(&run, &checked, told, &readings), page }))
 }
 
 fn run_once(
@@ -157,7 +164,7 @@ fn run_once(
 }
 
 /// The lines of a story. A long story is replaced by the messages that show the cause of the failure.
-fn lines(run: &Run, checked: &Checked, mut told: Vec<Sentence>) -> Vec<Line> {
+fn lines(run: &Run, checked: &Checked, mut told: Vec<Sentence>, readings: &[Reading]) -> Vec<Line> {
     let cause = checked.causes.first();
     if let Some(cause) = cause.filter(|_| told.len() > SENTENCES_MAX) {
         told.retain(|sentence| sentence.at.is_none());
@@ -178,12 +185,33 @@ fn lines(run: &Run, checked: &Checked, mut told: Vec<Sentence>) -> Vec<Line> {
     for sentence in told {
         at = sentence.at.map_or(at, |moment| 1000.0 * moment.as_secs_f64());
         let guilty = is_guilty(&sentence);
-        lines.push(Line { at, text: sentence.text, guilty });
+        let messages = sentence.messages.iter().filter_map(|id| arrow(run, *id, readings)).collect();
+        lines.push(Line { at, text: sentence.text, guilty, messages });
     }
     if let Some(cause) = cause {
-        lines.push(Line { at, text: format!("Cause: {}.", cause.sentence), guilty: false });
+        lines.push(Line {
+            at,
+            text: format!("Cause: {}.", cause.sentence),
+            guilty: false,
+            messages: Vec::new(),
+        });
     }
     lines
+}
+
+fn arrow(run: &Run, message: u64, readings: &[Reading]) -> Option<Arrow> {
+    let mut events = run.trace.iter().filter(|event| event.id == message);
+    let sent = events.next()?;
+    Some(Arrow {
+        from: sent.from.to_string(),
+        to: sent.to.to_string(),
+        label: sent.label.clone(),
+        lost: events.any(|event| matches!(event.kind, TraceKind::Lost(_))),
+        value: readings
+            .iter()
+            .find(|reading| reading.message == message)
+            .map(|reading| reading.value.clone()),
+    })
 }
 
 /// The first operation whose answer is wrong, or the last one of a failed run if no single answer is.
