@@ -1,8 +1,9 @@
 // Types of the data that the site passes around.
 
 import type { BrokenLaw } from "../engine/laws.js";
+import type { Assessment } from "../engine/requirements.js";
 
-export type { BrokenLaw };
+export type { Assessment, BrokenLaw };
 
 /** The possible content of an element. */
 export type Child = string | number | Node | null | undefined | false | readonly Child[];
@@ -69,6 +70,10 @@ export interface Task {
   /** The values with which the laws of the learner's `merge` are checked. */
   laws?: "numbers" | "counts";
   sameSolution?: string;
+  /** The requirements of the task's text that the test runs do not check. */
+  requires?: string[];
+  /** The techniques that `built` describes. The praise uses that text if the node shows one of them. */
+  techniques?: string[];
 }
 
 /** A lesson of `quipu learn`. */
@@ -157,6 +162,7 @@ export interface Engine {
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
   lesson(name: string, seeds: number): Promise<{ title: string; html: string; confirmed: boolean }>;
   laws(program: Program, domain: "numbers" | "counts"): Promise<BrokenLaw[] | null>;
+  assess(program: Program, task: Task): Promise<Assessment>;
   download(program: { language: string; source: string }): string;
   stop(): void;
 }

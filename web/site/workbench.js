@@ -10,7 +10,7 @@ import { chooseLanguage, isSolved, keepCode, language, ownCode, solve } from "./
 import { reference } from "./reference.js";
 import { ManyRuns, lawResults, problemResult, runResult } from "./results.js";
 import { downloadSheet, shareSheet } from "./sheets.js";
-import { solvedPanel } from "./solved.js";
+import { solvedPanel, unmetPanel } from "./solved.js";
 import { shortestPicture, shortestStory } from "./story.js";
 import { broughtTo, find, starts } from "./tasks.js";
 
@@ -179,9 +179,9 @@ export class Workbench {
       this.report(program, found.firstFailure ?? undefined, found.problem?.line ?? found.first?.uncaught?.[0]?.line);
       runs.finish(found);
       if (found.firstFailure !== null) this.seed = found.firstFailure;
-      const obeysLaws = found.problem !== null || (await this.showLaws(engine, program));
+      if (!found.problem) await this.showLaws(engine, program);
       this.explain(found);
-      if (found.done >= seeds && found.failed === 0 && !found.problem) this.celebrate(obeysLaws);
+      if (found.done >= seeds && found.failed === 0 && !found.problem) this.celebrate(await engine.assess(program, this.task));
       this.reveal();
     });
   }
@@ -198,16 +198,15 @@ export class Workbench {
     this.onran(program);
   }
 
-  /** Checks the laws of `merge` where the task is about them. Returns false if it breaks one.
+  /** Checks the laws of `merge` where the task is about them.
    * @param {Engine} engine
    * @param {{ language: Language, source: string }} program
    */
   async showLaws(engine, program) {
-    if (!this.task.laws) return true;
+    if (!this.task.laws) return;
     const broken = await engine.laws(program, this.task.laws);
     const laws = lawResults(broken);
     if (laws) this.results.querySelector(".verdict")?.after(laws);
-    return !broken?.length;
   }
 
   /** Shows the shortest failing run: its story beside the code, its picture below.
@@ -219,15 +218,15 @@ export class Workbench {
     this.evidence.replaceChildren(shortestPicture(shortest));
   }
 
-  /** Marks the task as solved, unless something is missing.
-   * @param {boolean} obeysLaws
+  /** Marks the task as solved, unless the node misses one of its requirements.
+   * @param {import("./types.d.ts").Assessment} assessment
    */
-  celebrate(obeysLaws) {
-    const missing = !obeysLaws ? "These runs did not need the broken law, but others will. The task is solved when your merge obeys all three."
-      : !this.isOwn && "The linked code solves this task. It counts as yours once you have edited it.";
-    if (missing) return this.results.append(h("p", {}, missing));
+  celebrate({ unmet, techniques }) {
+    const chart = this.results.querySelector(".chart");
+    if (unmet.length > 0) return chart?.before(unmetPanel(unmet));
+    if (!this.isOwn) return this.results.append(h("p", {}, "The linked code solves this task. It counts as yours once you have edited it."));
     solve(this.task.name);
-    this.results.querySelector(".chart")?.before(solvedPanel(this.task));
+    chart?.before(solvedPanel(this.task, techniques));
   }
 
   /** Scrolls to the verdict if it is out of view, as on a phone. */
