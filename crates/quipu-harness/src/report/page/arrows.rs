@@ -4,55 +4,58 @@ use std::fmt::Write;
 
 use super::diagram::{CHARACTER, Canvas, label_of};
 use super::rows::Flight;
-use super::text::{escape, span};
+use super::text::{escape, shorten, span};
 
 /// The labels of a diagram. They are drawn after all arrows, so that no line crosses them.
+///
+/// Labels never overlap. One that has no free place is shortened, and then left out; the arrow's tooltip and the story
+/// still have its text.
 #[derive(Debug, Default)]
 pub(super) struct Labels {
-    taken: Vec<Area>,
-    reserved: Vec<Area>,
+    /// The centres of all characters and marks so far.
+    taken: Vec<Point>,
     markup: String,
     /// Crosses and badges, which no label may hide.
     above: String,
 }
 
-/// A rectangle: left, top, right, bottom.
-#[derive(Clone, Copy, Debug)]
-struct Area(f64, f64, f64, f64);
+type Point = (f64, f64);
 
-impl Area {
-    fn around((x, y): (f64, f64), characters: usize) -> Self {
-        let half = characters as f64 * CHARACTER / 2.0 + 3.0;
-        Self(x - half, y - 8.0, x + half, y + 7.0)
-    }
+/// The smallest distance between the centres of two characters of different labels.
+const CLEARANCE: f64 = 12.0;
 
-    fn overlap(self, other: Self) -> f64 {
-        let width = self.2.min(other.2) - self.0.max(other.0);
-        let height = self.3.min(other.3) - self.1.max(other.1);
-        width.max(0.0) * height.max(0.0)
-    }
+/// The lengths to which a label is shortened, one after the other, until it fits.
+const LENGTHS: [usize; 4] = [usize::MAX, 20, 12, 7];
+
+/// The centres of the characters of a text with its middle at `(x, y)`, along the unit vector `(ux, uy)`.
+fn characters(words: &str, (x, y): Point, (ux, uy): Point) -> impl Iterator<Item = Point> {
+    let count = words.chars().count();
+    let offsets = (0..count).map(move |index| (index as f64 + 0.5 - count as f64 / 2.0) * CHARACTER);
+    offsets.map(move |offset| (x + ux * offset, y + uy * offset))
 }
 
-/// Keeps the places of badges and crosses free of labels.
+/// Places the badge of a message, and keeps it and the cross of a lost message free of labels.
 pub(super) fn reserve(canvas: &Canvas<'_>, flight: &Flight<'_>, labels: &mut Labels) {
     let from = (canvas.x(&flight.message.from), canvas.rows.y(flight.sent));
     let target = canvas.x(&flight.message.to);
-    let mut keep = |(x, y): (f64, f64)| labels.reserved.push(Area(x - 9.0, y - 9.0, x + 9.0, y + 9.0));
-    if flight.message.step.is_some() {
-        keep(badge_place(from, target));
+    if let Some(step) = flight.message.step {
+        // The badges of messages that are sent together form a row.
+        let direction = if target >= from.0 { 1.0 } else { -1.0 };
+        let mut x = from.0 + 15.0 * direction;
+        while !labels.is_free((x, from.1)) {
+            x += 17.0 * direction;
+        }
+        labels.avoid_mark((x, from.1));
+        labels.above.push_str(&badge((x, from.1), step));
     }
     if flight.message.lost.is_some() && flight.received.is_empty() {
-        keep(stump_end(from, target));
+        labels.avoid_mark(stump_end(from, target));
     }
 }
 
 /// The end of the line of a message that does not arrive.
 fn stump_end((x, y): (f64, f64), target: f64) -> (f64, f64) {
     (x + (target - x) * 0.62, y + 13.0)
-}
-
-fn badge_place((x, y): (f64, f64), target: f64) -> (f64, f64) {
-    (if target >= x { x + 15.0 } else { x - 15.0 }, y)
 }
 
 /// Draws a message: an arrow for each arrival, or a line that ends in a cross if it was lost, or before the receiver if
@@ -90,9 +93,6 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
         }
         stop
     };
-    if let Some(step) = message.step {
-        labels.above.push_str(&badge(badge_place(from, target), step));
-    }
     let title = format!("{} to {}: {} ({fate})", message.from, message.to, message.label);
     writeln!(canvas.svg, "<g class='{class}' tabindex='0'><title>{}</title>{markup}</g>", escape(&title))
         .expect("writing to a string cannot fail");
@@ -142,51 +142,71 @@ fn badge((x, y): (f64, f64), step: u32) -> String {
 }
 
 impl Labels {
-    /// Places a label along a line, rotated like it, where it overlaps least with others.
-    fn along(&mut self, words: &str, from: (f64, f64), to: (f64, f64), class: &str) {
+    /// Keeps labels away from a horizontal text with its middle at `middle`.
+    pub(super) fn avoid(&mut self, words: &str, middle: Point) {
+        self.taken.extend(characters(words, middle, (1.0, 0.0)));
+    }
+
+    /// Keeps labels away from a badge or a cross, which is slightly wider than a character.
+    fn avoid_mark(&mut self, (x, y): Point) {
+        self.taken.extend([(x - 1.5, y + 1.0), (x + 1.5, y + 1.0)]);
+    }
+
+    fn is_free(&self, (x, y): Point) -> bool {
+        self.taken.iter().all(|other| (other.0 - x).powi(2) + (other.1 - y).powi(2) >= CLEARANCE.powi(2))
+    }
+
+    /// Places a label that ends at `right`, in the first free line from `top` on.
+    pub(super) fn at_right(&mut self, words: &str, (right, top): Point, class: &str) {
+        let candidates = |words: &str| {
+            let x = right - words.chars().count() as f64 * CHARACTER / 2.0;
+            (0..10).map(|line| (x, top + 7.0 * f64::from(line))).collect()
+        };
+        self.put(words, &candidates, 0.0, class);
+    }
+
+    /// Places a label above or below a line, rotated like it, as near to its middle as possible.
+    fn along(&mut self, words: &str, from: Point, to: Point, class: &str) {
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-        let degrees = if dx.abs() < 1.0 { 0.0 } else { (dy / dx).atan().to_degrees() };
-        let at = |share: f64| (from.0 + dx * share, from.1 + dy * share);
-        let candidates = [0.5, 0.46, 0.54, 0.42, 0.58, 0.36, 0.64, 0.3, 0.7].map(at);
-        self.put(words, &candidates, class, -10.0, |(x, y)| {
-            format!("transform='translate({x:.1} {y:.1}) rotate({degrees:.1})' y='-6'")
-        });
+        let angle = if dx.abs() < 1.0 { 0.0 } else { (dy / dx).atan() };
+        let (sin, cos) = angle.sin_cos();
+        let mut candidates = Vec::new();
+        for lift in [9.0, -9.0] {
+            for share in [0.5, 0.44, 0.56, 0.38, 0.62, 0.32, 0.68, 0.26, 0.74, 0.2, 0.8] {
+                candidates.push((from.0 + dx * share + sin * lift, from.1 + dy * share - cos * lift));
+            }
+        }
+        self.put(words, &|_| candidates.clone(), angle, class);
     }
 
     /// Places a label to the right or to the left of a point.
-    pub(super) fn beside(&mut self, words: &str, (x, y): (f64, f64), class: &str) {
-        let reach = words.chars().count() as f64 * CHARACTER / 2.0 + 12.0;
-        let candidates = [
-            (x + reach, y),
-            (x - reach, y),
-            (x + reach, y + 15.0),
-            (x - reach, y + 15.0),
-            (x + reach, y - 15.0),
-        ];
-        self.put(words, &candidates, class, 0.0, |(x, y)| format!("x='{x:.1}' y='{:.1}'", y + 4.0));
+    pub(super) fn beside(&mut self, words: &str, (x, y): Point, class: &str) {
+        let candidates = |words: &str| {
+            let reach = words.chars().count() as f64 * CHARACTER / 2.0 + 12.0;
+            [0.0, 15.0, -15.0].iter().flat_map(|dy| [(x + reach, y + dy), (x - reach, y + dy)]).collect()
+        };
+        self.put(words, &candidates, 0.0, class);
     }
 
-    /// Places a label at the candidate with the least overlap. The label's centre is `lift` below the candidate.
-    fn put(
-        &mut self,
-        words: &str,
-        candidates: &[(f64, f64)],
-        class: &str,
-        lift: f64,
-        attributes: impl Fn((f64, f64)) -> String,
-    ) {
-        let characters = words.chars().count();
-        let cost = |place: (f64, f64)| {
-            let area = Area::around((place.0, place.1 + lift), characters);
-            let hidden = |areas: &[Area]| areas.iter().map(|taken| taken.overlap(area)).sum::<f64>();
-            hidden(&self.taken) + 4.0 * hidden(&self.reserved)
-        };
-        let best = candidates.iter().copied().min_by(|a, b| cost(*a).total_cmp(&cost(*b)));
-        let Some(place) = best.filter(|_| characters > 0) else { return };
-        self.taken.push(Area::around((place.0, place.1 + lift), characters));
-        let (attributes, words) = (attributes(place), escape(words));
-        writeln!(self.markup, "<text class='label {class}' {attributes} text-anchor='middle'>{words}</text>")
-            .expect("writing to a string cannot fail");
+    /// Places the middle of a label at the first free candidate. `angle` is its rotation in radians.
+    fn put(&mut self, words: &str, candidates: &dyn Fn(&str) -> Vec<Point>, angle: f64, class: &str) {
+        let direction = (angle.cos(), angle.sin());
+        let found = LENGTHS.iter().find_map(|length| {
+            let words = shorten(words, *length);
+            let fits =
+                |middle: &Point| characters(&words, *middle, direction).all(|point| self.is_free(point));
+            Some((candidates(&words).into_iter().find(fits)?, words))
+        });
+        let Some(((x, y), words)) = found.filter(|_| !words.is_empty()) else { return };
+        self.taken.extend(characters(&words, (x, y), direction));
+        writeln!(
+            self.markup,
+            "<text class='label {class}' transform='translate({x:.1} {y:.1}) rotate({:.1})' y='3.5' \
+             text-anchor='middle'>{}</text>",
+            angle.to_degrees(),
+            escape(&words)
+        )
+        .expect("writing to a string cannot fail");
     }
 
     /// Adds all labels to a diagram.

@@ -45,17 +45,23 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     shown.operations.truncate(SMALL_RUN_MESSAGES_MAX);
     let flights = flights(&shown.messages);
     let mut canvas = Canvas::new(&shown, &flights);
-    canvas.faults();
+    let mut labels = Labels::default();
+    let faults = canvas.faults();
     canvas.times();
     canvas.lanes();
-    canvas.breaks();
-    canvas.operations(&flights);
-    let mut labels = Labels::default();
+    canvas.breaks(&mut labels);
+    canvas.operations(&flights, &mut labels);
     for flight in &flights {
         arrows::reserve(&canvas, flight, &mut labels);
     }
-    for flight in &flights {
-        arrows::draw(&mut canvas, flight, &mut labels);
+    for (words, top) in faults {
+        labels.at_right(&words, (canvas.width - 14.0, top + 9.0), "fault-text");
+    }
+    // The decisive message has the first choice of a place for its label.
+    for is_decisive in [true, false] {
+        for flight in flights.iter().filter(|flight| shown.is_decisive(flight.message.id) == is_decisive) {
+            arrows::draw(&mut canvas, flight, &mut labels);
+        }
     }
     canvas.events(&mut labels);
     labels.write_into(&mut canvas.svg);
@@ -74,9 +80,12 @@ impl<'a> Canvas<'a> {
         let rows = Rows::place(data, flights, LANE_TOP + 26.0);
         let longest =
             data.messages.iter().map(|message| label_of(&message.label).chars().count()).max().unwrap_or(0);
-        let pitch = (longest as f64 * CHARACTER + 44.0).clamp(120.0, 260.0);
+        // Two short labels fit side by side, as on arrows that cross.
+        let label = longest as f64 * CHARACTER;
+        let pitch = (label + 60.0).max((2.0 * label + 70.0).min(200.0)).clamp(120.0, 280.0);
         let words = |op: &PageOperation| asked(op).chars().count().max(answered(op).chars().count());
-        let beside = 24.0 + CHARACTER * data.operations.iter().map(words).max().unwrap_or(4) as f64;
+        // A wrong answer is set in a larger size.
+        let beside = 20.0 + 1.2 * CHARACTER * data.operations.iter().map(words).max().unwrap_or(4) as f64;
         let margin = |left: bool| {
             let outermost = if left { columns.first() } else { columns.last() };
             if outermost.is_some_and(|column| matches!(column.role, Role::Client(_))) { beside } else { 50.0 }
@@ -98,23 +107,23 @@ impl<'a> Canvas<'a> {
         self.svg.push('\n');
     }
 
-    fn faults(&mut self) {
+    /// Shades the time of each fault. Returns the description and the top of each.
+    fn faults(&mut self) -> Vec<(String, f64)> {
         let data = self.data;
+        let mut shaded = Vec::new();
         for fault in &data.faults {
             let (from, to) =
                 (self.rows.y((fault.from, 0)), self.rows.y((fault.to, 0)).min(self.rows.bottom + 8.0));
             if to - from < 2.0 {
                 continue;
             }
-            let words = escape(&shorten(&format!("{}: {}", fault.kind, fault.text), 60));
-            let (right, height, base) = (self.width - 20.0, to - from, from + 12.0);
+            let (width, height) = (self.width - 70.0, to - from);
             self.put(format_args!(
-                "<rect class='fault' x='60' y='{from:.1}' width='{:.1}' height='{height:.1}'/>\
-                 <text class='fault-text' x='{:.1}' y='{base:.1}' text-anchor='end'>{words}</text>",
-                right - 50.0,
-                right + 4.0
+                "<rect class='fault' x='60' y='{from:.1}' width='{width:.1}' height='{height:.1}'/>"
             ));
+            shaded.push((shorten(&format!("{}: {}", fault.kind, fault.text), 60), from));
         }
+        shaded
     }
 
     /// Draws the times on the left. After a break, they are relative to the first event after it, because these
@@ -188,13 +197,14 @@ impl<'a> Canvas<'a> {
         }
     }
 
-    fn breaks(&mut self) {
+    fn breaks(&mut self, labels: &mut Labels) {
         let right = self.spots.last().copied().unwrap_or(0.0) + 16.0;
         let left = self.spots.first().copied().unwrap_or(0.0) - 16.0;
         for gap in self.rows.breaks.clone() {
             let (y, words) = (gap.y, format!("{} later", span(gap.nanos)));
-            let half = words.chars().count() as f64 * CHARACTER / 2.0 + 12.0;
+            let half = half_width(&words) + 12.0;
             let (middle, height) = (f64::midpoint(left, right), 22.0);
+            labels.avoid(&words, (middle, y));
             let wave = |y: f64| {
                 let mut path = format!("M{left:.1} {y:.1}q3 -4 6 0t6 0");
                 let mut x = left + 24.0;
@@ -220,7 +230,7 @@ impl<'a> Canvas<'a> {
 
     /// Draws a bar on the client's lane for each operation. The client is found through the request, which has the same
     /// node and time.
-    fn operations(&mut self, flights: &[Flight<'_>]) {
+    fn operations(&mut self, flights: &[Flight<'_>], labels: &mut Labels) {
         let data = self.data;
         for operation in &data.operations {
             let request = flights.iter().find(|flight| {
@@ -237,12 +247,18 @@ impl<'a> Canvas<'a> {
                 );
                 let on_left =
                     self.columns.iter().any(|column| column.name == flight.message.from && column.on_left);
-                self.operation(operation, (x, from, to), on_left);
+                self.operation(operation, (x, from, to), on_left, labels);
             }
         }
     }
 
-    fn operation(&mut self, operation: &PageOperation, (x, from, to): (f64, f64, f64), on_left: bool) {
+    fn operation(
+        &mut self,
+        operation: &PageOperation,
+        (x, from, to): (f64, f64, f64),
+        on_left: bool,
+        labels: &mut Labels,
+    ) {
         let class = match (operation.outcome, &operation.wrong) {
             (_, Some(_)) => "wrong",
             (PageOutcome::Ok, None) => "ok",
@@ -257,6 +273,12 @@ impl<'a> Canvas<'a> {
         let (anchor, text_x) = if on_left { ("end", x - 12.0) } else { ("start", x + 12.0) };
         // Two lines of text need a bar of some length.
         let second = if to - from > 16.0 { to + 3.5 } else { from + 16.0 };
+        for (words, y) in [(&asked, from), (&answered, second - 3.5)] {
+            labels.avoid(
+                words,
+                (if on_left { text_x - half_width(words) } else { text_x + half_width(words) }, y),
+            );
+        }
         self.put(format_args!(
             "<g class='op {class}'><title>{}</title><rect x='{:.1}' y='{from:.1}' width='9' height='{:.1}' rx='3'/>\
              <text x='{text_x:.1}' y='{:.1}' text-anchor='{anchor}'>{}</text>\
@@ -313,6 +335,10 @@ impl<'a> Canvas<'a> {
             self.svg
         )
     }
+}
+
+fn half_width(words: &str) -> f64 {
+    words.chars().count() as f64 * CHARACTER / 2.0
 }
 
 /// The request, as shown next to the client's lane.

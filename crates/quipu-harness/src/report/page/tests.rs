@@ -184,6 +184,26 @@ fn a_message_that_takes_no_time_still_points_downwards() {
 }
 
 #[test]
+fn the_labels_of_simultaneous_messages_do_not_overlap() {
+    let mut data = shrunk_run();
+    let first = data.messages[0].clone();
+    data.messages = (0..4).map(|id| PageMessage { id, label: "merge".into(), ..first.clone() }).collect();
+    let svg = diagram_svg(&data).unwrap();
+    let place = |text: &str| {
+        let (x, y) = text.split_once(')')?.0.split_once(' ')?;
+        Some((x.parse::<f64>().ok()?, y.parse::<f64>().ok()?))
+    };
+    let places: Vec<_> = svg.split("message' transform='translate(").skip(1).filter_map(place).collect();
+    assert!(places.len() >= 2, "{svg}");
+    for (index, one) in places.iter().enumerate() {
+        assert!(
+            places[..index].iter().all(|other| (one.0 - other.0).hypot(one.1 - other.1) >= 12.0),
+            "{places:?}"
+        );
+    }
+}
+
+#[test]
 fn long_runs_have_no_still_picture() {
     assert!(diagram_svg(&long_run(100, true)).is_none());
 }
