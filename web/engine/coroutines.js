@@ -50,11 +50,11 @@ export const yielded = (value) => new Yielded(value);
  * @param {any} args
  */
 export function asyncGenerator(body, self, args) {
-  const generator = body.apply(self, args);
+  const frame = { generator: body.apply(self, args), delegate: null };
   /** @type {Task | null} */
   let last = null;
   const request = (/** @type {Method} */ method) => (/** @type {any} */ value) => {
-    const serve = () => Task.run(resume(generator, method, value));
+    const serve = () => Task.run(resume(frame, method, value));
     const task = last ? last.then(serve, serve) : serve();
     last = task;
     task.settled(() => { if (last === task) last = null; });
@@ -69,26 +69,32 @@ export function asyncGenerator(body, self, args) {
 }
 
 /**
- * Runs an async generator up to its next yielded value or its end.
- * @param {Generator<any, any, any>} generator
+ * Runs an async generator up to its next yielded value or its end. The generator yields a `Cursor` for `yield*`,
+ * which then receives all requests until it ends.
+ * @param {{ generator: Generator<any, any, any>, delegate: Cursor | null }} frame
  * @param {Method} method
  * @param {any} value
  * @returns {Generator<any, { value: any, done: boolean }, any>}
  */
-function* resume(generator, method, value) {
+function* resume(frame, method, value) {
   for (;;) {
-    const step = generator[method](value);
-    if (step.done) return { value: yield step.value, done: true };
-    if (step.value instanceof Yielded) return { value: step.value.value, done: false };
+    const { generator, delegate } = frame;
+    const step = delegate ? null : generator[method](value);
+    if (step?.done) return { value: yield step.value, done: true };
+    if (step?.value instanceof Yielded) return { value: step.value.value, done: false };
     try {
-      [method, value] = ["next", yield step.value];
+      if (step?.value instanceof Cursor) [frame.delegate, method, value] = [step.value, "next", undefined];
+      else if (!delegate) [method, value] = ["next", yield step?.value];
+      else if (method === "return") frame.delegate = (yield* delegate.close(), null);
+      else if (yield* delegate.advance(method, value)) return { value: delegate.value, done: false };
+      else [frame.delegate, method, value] = [null, "next", delegate.value];
     } catch (error) {
-      [method, value] = ["throw", error];
+      [frame.delegate, method, value] = [null, "throw", error];
     }
   }
 }
 
-/** The position of a `for await` loop in an async or ordinary iterable. */
+/** The position of a `for await` loop or a `yield*` in an async or ordinary iterable. */
 class Cursor {
   /** @type {any} */
   value;
@@ -124,26 +130,3 @@ class Cursor {
 
 /** @param {any} items */
 export const cursor = (items) => new Cursor(items);
-
-/**
- * Runs `yield* items` in an async generator.
- * @param {any} items
- * @returns {Generator<any, any, any>}
- */
-export function* delegate(items) {
-  const inner = cursor(items);
-  /** @type {[Method, any]} */
-  let request = ["next", undefined];
-  try {
-    while (yield* inner.advance(...request)) {
-      try {
-        request = ["next", yield yielded(inner.value)];
-      } catch (error) {
-        request = ["throw", error];
-      }
-    }
-    return inner.value;
-  } finally {
-    yield* inner.close();
-  }
-}

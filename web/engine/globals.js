@@ -68,11 +68,12 @@ function cryptoOf(member) {
  */
 function dateOf(member) {
   const now = () => Math.floor(member.now);
-  return new Proxy(Date, {
-    get: (target, name) => (name === "now" ? now : Reflect.get(target, name)),
-    construct: (target, args, newTarget) => Reflect.construct(target, args.length > 0 ? args : [now()], newTarget),
-    apply: () => String(new Date(now())),
-  });
+  /** @param {any[]} args */
+  function VirtualDate(...args) {
+    if (!new.target) return String(new Date(now()));
+    return Reflect.construct(Date, args.length > 0 ? args : [now()], new.target);
+  }
+  return Object.assign(VirtualDate, { now, parse: Date.parse, UTC: Date.UTC, prototype: Date.prototype });
 }
 
 /** @typedef {{ isActive: boolean } | null | undefined} Timer */

@@ -49,9 +49,10 @@ class _Loop(_asyncio.AbstractEventLoop):
                 raise RuntimeError("Tasks wake each other without end. Wait with `await cx.sleep(ms)`.")
         finally:
             _asyncio._set_running_loop(outer)
-        finished, self.finished = self.finished, []
-        self.tasks.difference_update(finished)
-        return [task for task in finished if task._log_traceback]
+        failed = [task for task in self.finished if task._log_traceback]
+        self.tasks.difference_update(self.finished)
+        self.finished.clear()
+        return failed
 
     def call_soon(self, callback, *args, context=None):
         self.ready.append(_asyncio.Handle(callback, args, self, context))

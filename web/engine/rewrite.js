@@ -298,7 +298,7 @@ class Printer {
    */
   #asyncYield(node, scope) {
     const operand = this.#copy(node, scope, node.start + "yield".length);
-    if (node.delegate) return `yield* ${this.runtime}.delegate(${operand.replace("*", "")})`;
+    if (node.delegate) return `yield ${this.runtime}.cursor(${operand.replace("*", "")})`;
     return `yield ${this.runtime}.yielded(${this.#wait(node, operand || "void 0")})`;
   }
 

@@ -30,6 +30,7 @@
 /**
  * @typedef {object} Recording
  * @property {Message[]} messages The messages between nodes.
+ * @property {Message[]} requests The messages from clients to nodes.
  * @property {Call[]} calls
  * @property {(action: any) => { at: number, body: any } | undefined} replyTo
  */
@@ -151,6 +152,7 @@ export class Stage {
     const { messages, replies } = this.#simulate(recorded(this.program, calls, hooks), setup);
     return {
       messages: messages.filter(({ kind }) => kind === "peer"),
+      requests: messages.filter(({ kind }) => kind === "request"),
       calls,
       replyTo: (action) => replies.find(({ request }) => all[request] === action),
     };

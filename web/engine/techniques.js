@@ -158,7 +158,7 @@ function replication(stage, seed = 1) {
     // Odd times, which coincide with no tick.
     return deltas.map((delta, turn) => add(100.3 + 310.1 * place + 1010.7 * turn, node, delta));
   });
-  return { ...stage.play({ actions: adds, until: TWO_TICKS, seed }), adds };
+  return stage.play({ actions: adds, until: TWO_TICKS, seed });
 }
 
 /** @type {(stage: Stage, node: string) => Set<number>} */
@@ -218,9 +218,9 @@ function mergesByMaximum(stage, sign) {
  * @param {Stage} stage
  */
 function pushesEagerly(stage) {
-  const { messages, adds } = stage.once(replication);
-  return stage.nodes.length > 1 && adds.every(({ at, node }) => {
-    const pushed = messages.filter(({ from, sent }) => from === node && Math.abs(sent - at) < 0.01);
+  const { messages, requests } = stage.once(replication);
+  return stage.nodes.length > 1 && requests.every(({ to: node, arrived }) => {
+    const pushed = messages.filter(({ from, sent }) => from === node && sent === arrived);
     return new Set(pushed.map(({ to }) => to)).size === stage.nodes.length - 1;
   });
 }
