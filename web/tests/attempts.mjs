@@ -304,6 +304,50 @@ function node(event, cx) {
     ['if (error.code !== "precondition-failed") throw error;', "return false;"])],
 ];
 
+const TELL_ONE = 'cx.send(peer, { type: "merge", up: s.up, down: s.down });';
+
+/**
+ * Nodes that return correct values, but miss a requirement of the task.
+ * @type {[task: string, does: string, source: string][]}
+ */
+const BESIDE_THE_TASK = [
+  ["compare-and-swap", "takes a lock instead", changed("locks/solution")],
+  ["compare-and-swap", "lets a leader count in memory", `const open = [];
+function node(event, cx) {
+  const s = cx.state;
+  if (event.type === "start") return void (s.sum = 0);
+  if (event.type === "done") return cx.reply(open[event.id], event.body);
+  if (cx.me !== "n0") return cx.send("n0", { type: "forwarded", id: open.push(event) - 1, delta: event.delta });
+  s.sum += event.delta ?? 0;
+  const body = event.delta === undefined ? { type: "read_ok", value: s.sum } : { type: "add_ok" };
+  cx.reply(event, event.from ? { type: "done", id: event.id, body } : body);
+}`],
+  ["stale-reads", "gossips instead", changed("tick-only/solution")],
+  ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
+  ["one-per-node", "stops sending after ten seconds", changed("one-per-node/solution", ['case "timer":', 'case "timer":\n      if (cx.now > 10_000) break;'])],
+  ["three-laws", "keeps what came last, in an inner function", changed("three-laws/start", ["function merge(", "function unused("],
+    ["const s = cx.state;", "const s = cx.state, merge = (a, b) => b;"], ["counts: s.counts }", "counts: { [cx.me]: s.counts[cx.me] } }"])],
+  ["three-laws", "ignores the result of a lawful merge", changed("three-laws/solution", ["merge(s.counts[n], event.counts[n])", "(merge(s.counts[n], event.counts[n]), event.counts[n])"],
+    ["counts: s.counts }", "counts: { [cx.me]: s.counts[cx.me] } }"])],
+  ["three-laws", "has no function merge", changed("one-per-node/solution")],
+  ["pn-counter", "numbers its states, and keeps the newest of each node", `function node(event, cx) {
+  const s = cx.state;
+  if (event.type === "start") { s.counts = { [cx.me]: [0, 0] }; cx.after(200, "tell"); }
+  if (event.type === "timer") { for (const peer of cx.peers) cx.send(peer, { type: "merge", counts: s.counts }); cx.after(200, "tell"); }
+  if (event.type === "merge") for (const n in event.counts) if (event.counts[n][0] > (s.counts[n]?.[0] ?? -1)) s.counts[n] = event.counts[n];
+  if (event.type === "add") { const [version, sum] = s.counts[cx.me]; s.counts[cx.me] = [version + 1, sum + event.delta]; cx.reply(event, { type: "add_ok" }); }
+  if (event.type === "read") cx.reply(event, { type: "read_ok", value: Object.values(s.counts).reduce((sum, one) => sum + one[1], 0) });
+}`],
+  ["gossip", "sends all that it knows to the next node", changed("gossip/start", ["up: { [cx.me]: s.up[cx.me] }", "up: s.up"], ["down: { [cx.me]: s.down[cx.me] }", "down: s.down"])],
+  ["gossip", "sends to all peers", changed("pn-counter/solution")],
+  ["gossip", "sends to two random peers", changed("gossip/solution", [TELL_ONE, `${TELL_ONE} { const peer = cx.peers[Math.floor(cx.random() * 5)]; ${TELL_ONE} }`])],
+  ["gossip", "sends to all peers in random order, a millisecond apart", changed("gossip/solution",
+    [TELL_ONE, `for (const peer of cx.peers.sort(() => cx.random() - 0.5)) { ${TELL_ONE} await cx.sleep(1); }`])],
+  ["tick-only", "ticks every 20 ms", changed("tick-only/start", ["10_000", "20"])],
+  ["tick-only", "pushes, and ticks every five seconds", changed("tick-only/solution", ["10_000", "5000"])],
+  ["tick-only", "pushes, and has no tick", changed("tick-only/solution", ['cx.after(10_000, "tell");', ""])],
+];
+
 /** @type {[task: string, does: string, source: string][]} */
 const RIGHT = [
   ["lost-update", "swaps until it succeeds", changed("stale-reads/solution")],
@@ -354,15 +398,6 @@ async function node(event, cx) {
   }
   if (event.type === "read") cx.reply(event, { type: "read_ok", value: s.sum });
 }`],
-  ["pn-counter", "numbers its states, and keeps the newest of each node", `function node(event, cx) {
-  const s = cx.state;
-  if (event.type === "start") { s.counts = { [cx.me]: [0, 0] }; cx.after(200, "tell"); }
-  if (event.type === "timer") { for (const peer of cx.peers) cx.send(peer, { type: "merge", counts: s.counts }); cx.after(200, "tell"); }
-  if (event.type === "merge") for (const n in event.counts) if (event.counts[n][0] > (s.counts[n]?.[0] ?? -1)) s.counts[n] = event.counts[n];
-  if (event.type === "add") { const [version, sum] = s.counts[cx.me]; s.counts[cx.me] = [version + 1, sum + event.delta]; cx.reply(event, { type: "add_ok" }); }
-  if (event.type === "read") cx.reply(event, { type: "read_ok", value: Object.values(s.counts).reduce((sum, one) => sum + one[1], 0) });
-}`],
-  ["gossip", "sends all that it knows to the next node", changed("gossip/start", ["up: { [cx.me]: s.up[cx.me] }", "up: s.up"], ["down: { [cx.me]: s.down[cx.me] }", "down: s.down"])],
   ["local-reads", "asks the others at each read", `async function node(event, cx) {
   const s = cx.state;
   if (event.type === "start") Object.assign(s, { mine: 0, asked: 0, answers: {} });
@@ -395,11 +430,32 @@ async function node(event, cx) {
   }
   if (event.type === "read") cx.reply(event, { type: "read_ok", value: [...new Set(shown.map((name) => s.adds[name]))] });
 }`],
-  ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
+  ["stale-reads", "reads ten times, and takes the largest sum", changed("stale-reads/start",
+    ['value: await cx.read("sum", 0) }', 'value: Math.max(...await Promise.all(Array.from({ length: 10 }, () => cx.read("sum", 0)))) }'])],
+  ["locks", "takes a ticket, and waits for its turn", inStore(`let ticket;
+    do ticket = await store.read("next", 0); while (await store.cas("next", ticket, ticket + 1, { create: true }).then(() => false, () => true));
+    while ((await store.read("serving", 0)) !== ticket) await new Promise((resolve) => setTimeout(resolve, 2));
+    await store.write("sum", (await store.read("sum", 0)) + event.delta);
+    await store.write("serving", ticket + 1);
+    cx.reply(event, { type: "add_ok" });`)],
+  ["implement", "keeps a vector in an instance of a class", `class Vector { constructor(counts) { this.counts = counts } }
+const merge = (a, b) => new Vector(a.counts.map((count, i) => Math.max(count, b.counts[i])))
+function node(event, { state, me, nodes, peers, send, reply }) {
+  if (event.type === "start") {
+    state.vector = new Vector(nodes.map(() => 0))
+    setInterval(() => peers.forEach((peer) => send(peer, { type: "merge", vector: state.vector })), 200)
+  }
+  if (event.type === "merge") state.vector = merge(state.vector, event.vector)
+  if (event.type === "add") { state.vector.counts[nodes.indexOf(me)] += event.delta; reply(event, { type: "add_ok" }) }
+  if (event.type === "read") reply(event, { type: "read_ok", value: state.vector.counts.reduce((a, b) => a + b) })
+}`],
+  ["gossip", "answers each message with its own state", changed("gossip/solution",
+    ['case "merge":', 'case "merge":\n      cx.reply(event, { type: "answer", up: s.up, down: s.down });\n    case "answer":'])],
+  ["tick-only", "pushes, and ticks once a minute", changed("tick-only/solution", ["10_000", "60_000"])],
 ];
 
 /** @type {Attempt[]} */
 export const attempts = [
-  ...WRONG.map(([task, does, source]) => ({ task, does, source, solves: false })),
+  ...[...WRONG, ...BESIDE_THE_TASK].map(([task, does, source]) => ({ task, does, source, solves: false })),
   ...RIGHT.map(([task, does, source]) => ({ task, does, source, solves: true })),
 ];

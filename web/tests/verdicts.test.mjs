@@ -36,13 +36,14 @@ const programs = [
  * @param {string} source
  * @param {any} task
  */
-async function solves(source, { options, laws }) {
+async function solves(source, task) {
+  const { options } = task;
   const first = options.seed ?? 0;
   for (const [from, count] of [[0, 2], [2, SEEDS - 2]]) {
     const { done, failed, problem } = await calls.explore({ language: "javascript", source }, { ...options, seed: first + from }, count);
     if (problem || failed > 0 || done < count) return false;
   }
-  return !laws || !(await calls.laws({ language: "javascript", source }, laws))?.length;
+  return (await calls.assess({ language: "javascript", source }, task)).unmet.length === 0;
 }
 
 /**
