@@ -7,7 +7,7 @@ use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
 use crate::server::Server;
-use crate::server::handle::ServerHandle;
+use crate::server::handle::{ServerHandle, ShardMoved};
 use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::tasks::POLL_INTERVAL;
@@ -17,6 +17,8 @@ pub(super) enum Admission {
     Run,
     /// The command is tried again later.
     Wait,
+    /// The command is tried again when the queues of published messages have room.
+    Throttle,
     /// The reply is this error.
     Refuse(String),
 }
@@ -27,73 +29,67 @@ pub(super) enum Admission {
 pub(super) fn admit(
     server: &mut Server,
     session: &Session,
+    range: u16,
     command: &'static CommandSpec,
     args: &[&[u8]],
-) -> Admission {
+) -> Result<Admission, ShardMoved> {
     if server.global.has_script() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
-        return busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned()));
+        return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
     }
+    let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
-        && let Some(error) = session.client.check_rate(max, session.shard(server).site.store.now())
+        && let Some(error) = session.client().check_rate(max, shard.site.store.now())
     {
-        return Admission::Refuse(error);
+        return Ok(Admission::Refuse(error));
     }
-    if let Err(error) = check(server, session, command, args) {
-        let (shard, global) = session.shard_mut(server);
-        return if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(error) };
+    if let Err(error) = check(server, shard, session, command, args) {
+        let (shard, global) = server.shard_mut(range)?;
+        return Ok(if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(error) });
     }
     if !command.has(flag::NO_AUTH)
-        && let Some(error) = server.deny(&session.client, command, args, Occasion::Sent)
+        && let Some(error) = server.deny(session.client(), command, args, Occasion::Sent)
     {
-        return Admission::Refuse(error);
+        return Ok(Admission::Refuse(error));
     }
-    let shard = session.shard(server);
+    let shard = server.shard(range)?;
     let global = &server.global;
     let may_pause = global.pause.may_be_active()
         || shard.is_evicting()
         || shard.backlog.is_on()
         || shard.site.is_clock_unverified();
-    if may_pause && is_paused(shard, global, session, command)
-        || global.congestion.is_any() && is_throttled(shard, global, session, command, args)
-    {
-        return Admission::Wait;
-    }
-    Admission::Run
+    Ok(if may_pause && is_paused(shard, global, session, command) {
+        Admission::Wait
+    } else if global.congestion.is_any() && is_throttled(shard, global, session, command, args) {
+        Admission::Throttle
+    } else {
+        Admission::Run
+    })
 }
 
 /// Makes the checks that all commands have in common, and returns the error of the first that fails.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-fn check(server: &Server, session: &Session, command: &CommandSpec, args: &[&[u8]]) -> Result<(), String> {
+fn check(
+    server: &Server,
+    shard: &Shard,
+    session: &Session,
+    command: &CommandSpec,
+    args: &[&[u8]],
+) -> Result<(), String> {
     command.check(&args[1..])?;
-    if !session.gets_messages && command.has(flag::NO_REPLY) {
-        return Err("ERR this command has no reply over HTTP".to_owned());
-    }
-    if !session.is_authorized && !command.has(flag::NO_AUTH) {
-        return Err("NOAUTH Authentication required.".to_owned());
-    }
-    if session.is_only_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
-        return Err(format!(
-            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
-            command.name
-        ));
-    }
-    if session.transaction.is_open() && command.has(flag::NO_MULTI) {
-        return Err("ERR Command not allowed inside a transaction".to_owned());
-    }
+    session.check(command)?;
     if command.has_reserved_key(args) {
         return Err("ERR this key is reserved for the server".to_owned());
     }
     // The argument of a move is a prefix of keys in all ranges.
     if server.ranges.is_some()
         && !command.has(flag::MOVES_HOME)
-        && let Some(error) = server.misplaced(&session.client, command.keys_of(args))
+        && let Some(error) = server.misplaced(session.client(), command.keys_of(args))
     {
         return Err(error);
     }
-    let shard = session.shard(server);
     let config = &server.global.config;
     if (command.is_store() || command.has(flag::NEEDS_DATA))
         && shard.refusal(config, command.writes, command.grows).is_some()
@@ -112,7 +108,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
     {
         return true;
     }
-    let is_write = command.writes || command.has(flag::RUNS_QUEUE) && session.transaction.may_write();
+    let is_write = command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
     if shard.backlog.is_on() && is_write {
         // The commit ends the backlog, or asks the disk to sync.
         shard.request_commit();
@@ -131,9 +127,9 @@ fn is_throttled(
     args: &[&[u8]],
 ) -> bool {
     let store = &shard.site.store;
-    let must_wait = if command.has(flag::RUNS_QUEUE) {
-        session.transaction.commands().any(|(command, args)| may_publish(store, command, args))
-    } else if session.transaction.is_open() {
+    if command.has(flag::RUNS_QUEUE) {
+        session.transaction().commands().any(|(command, args)| may_publish(store, command, args))
+    } else if session.transaction().is_open() {
         false
     } else if command.publishes() {
         let bypasses =
@@ -141,9 +137,7 @@ fn is_throttled(
         global.congestion.pressure().is_full && !bypasses
     } else {
         may_publish(store, command, args)
-    };
-    session.is_throttled.set(must_wait);
-    must_wait
+    }
 }
 
 /// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.

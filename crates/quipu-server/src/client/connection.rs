@@ -13,9 +13,9 @@ use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use super::admission::wait_for_room;
-use super::commands;
+use super::fan_out::expected_range;
 use super::pipeline::{OUTPUT, Stop, execute};
-use super::session::{Session, Touched};
+use super::session::Session;
 use super::wait_for::WaitFor;
 use crate::net::framing::first_message;
 use crate::net::limits::set_keepalive;
@@ -24,9 +24,7 @@ use crate::registry::buffers::Buffer;
 use crate::registry::client::{Block, Client, Push};
 use crate::registry::outgoing::Outgoing;
 use crate::replication::handshake::{self, Transport};
-use crate::server::Server;
-use crate::server::handle::{ServerHandle, ShardHandle};
-use crate::shard::Shard;
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
 use crate::status::prometheus;
 use crate::tasks::{POLL_INTERVAL, isolate};
 
@@ -73,7 +71,7 @@ pub(crate) async fn serve(
     };
     let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().global.clients.remove(&client))?;
     let mut session = Session::new(&server.borrow(), &client);
-    let outgoing = Rc::new(Outgoing::new(writer, &session.client));
+    let outgoing = Rc::new(Outgoing::new(writer, session.client()));
     let mut connection =
         Connection::new(&server, &mut session, &mut reader, &outgoing, Vec::with_capacity(INITIAL_INPUT));
     let end = tokio::select! {
@@ -149,7 +147,7 @@ impl<'a> Connection<'a> {
     ) -> Self {
         Self {
             server,
-            input: InputBuffer { reader, bytes, client: Rc::clone(&session.client) },
+            input: InputBuffer { reader, bytes, client: Rc::clone(session.client()) },
             session,
             outgoing,
         }
@@ -159,13 +157,13 @@ impl<'a> Connection<'a> {
     async fn read_loop(&mut self) -> io::Result<ConnectionEnd> {
         let mut needed = 1;
         loop {
-            self.session.client.set_idle(true);
+            self.session.client().set_idle(true);
             let message = tokio::select! {
                 read = self.input.read(needed) => if read? == 0 { break } else { None },
-                message = self.session.messages.recv() => message,
+                message = self.session.next_message() => message,
             };
             self.send_all().await?;
-            self.session.client.set_idle(false);
+            self.session.client().set_idle(false);
             if let Some(message) = message {
                 if !self.deliver(&message) {
                     return Ok(ConnectionEnd::Left);
@@ -177,7 +175,7 @@ impl<'a> Connection<'a> {
             }
             if self.input.bytes.starts_with(b"GET /metrics ") {
                 self.outgoing
-                    .take(&mut prometheus::response(&mut self.server.borrow_mut(), &self.session.client));
+                    .take(&mut prometheus::response(&mut self.server.borrow_mut(), self.session.client()));
                 break;
             }
             if let Some(hello) = first_message(&self.input.bytes) {
@@ -196,37 +194,33 @@ impl<'a> Connection<'a> {
     /// Hands over a message and those that wait behind it. Returns false if they exceed the client's output limit.
     fn deliver(&mut self, message: &Push) -> bool {
         let session = &mut *self.session;
-        session.out.set_limit(session.client.reply_limit(self.server.borrow().global.config.max_memory));
-        session.deliver(message);
-        while !session.out.has_reached(OUTPUT)
-            && let Ok(message) = session.messages.try_recv()
-        {
-            session.deliver(&message);
-        }
-        if session.out.is_full() {
-            session.client.buffers.set_over_output_limit(true);
+        let limit = session.client().reply_limit(self.server.borrow().global.config.max_memory);
+        session.out().set_limit(limit);
+        session.deliver_from(message);
+        if session.out().is_full() {
+            session.client().buffers.set_over_output_limit(true);
             return false;
         }
-        self.outgoing.take(&mut session.out.bytes);
+        self.outgoing.take(&mut session.out().bytes);
         true
     }
 
     /// Executes all complete commands in the input. Returns the length of input that the next command needs, or `None` if
     /// the connection ends.
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
-        let now = self.set_time();
-        self.session.client.note_input(now);
+        let now = self.set_time()?;
+        self.session.client().note_input(now);
         let mut done = 0;
         loop {
-            self.session.client.buffers.wait_for_evictions().await;
+            self.session.client().buffers.wait_for_evictions().await;
             let stop = {
                 let mut server = self.server.borrow_mut();
-                let limit = self.session.client.reply_limit(server.global.config.max_memory);
-                self.session.out.set_limit(self.outgoing.room(limit));
+                let limit = self.session.client().reply_limit(server.global.config.max_memory);
+                self.session.out().set_limit(self.outgoing.room(limit));
                 let (executed, stop) = execute(&mut server, self.session, &self.input.bytes[done..]);
                 done += executed;
                 server.global.counters.input += executed as u64;
-                hand_over(&mut server, self.session, self.outgoing);
+                self.session.hand_over(&mut server, self.outgoing);
                 stop
             };
             // Removing the commands after each stop would move a long input too often.
@@ -234,8 +228,8 @@ impl<'a> Connection<'a> {
                 self.input.remove(std::mem::take(&mut done));
             }
             match stop {
-                _ if self.session.out.is_full() => {
-                    self.session.client.buffers.set_over_output_limit(true);
+                _ if self.session.out().is_full() => {
+                    self.session.client().buffers.set_over_output_limit(true);
                     return Ok(None);
                 }
                 Stop::Incomplete(more) => return Ok(Some(more)),
@@ -244,19 +238,23 @@ impl<'a> Connection<'a> {
                     self.send_all().await?;
                     yield_now().await;
                 }
-                Stop::Script(mut script) => loop {
+                Stop::Script(range, mut script) => loop {
                     // Clients whose input has arrived get their turn.
                     yield_now().await;
                     let mut server = self.server.borrow_mut();
-                    if self.session.continue_script(&mut server, &mut script) {
-                        self.session.end_late_reply();
-                        hand_over(&mut server, self.session, self.outgoing);
+                    if self.session.continue_script(&mut server, range, &mut script) {
+                        self.session.hand_over(&mut server, self.outgoing);
                         break;
                     }
                 },
-                Stop::Retry => self.wait_to_retry().await?,
-                Stop::Wait(wait_for, millis) => {
-                    if let Some(file) = self.reply_after(&wait_for, millis).await? {
+                Stop::Retry(range) => self.wait_to_retry(range).await?,
+                Stop::Throttle => {
+                    self.send_all().await?;
+                    wait_for_room(self.server).await;
+                    self.set_time()?;
+                }
+                Stop::Wait(range, wait_for, millis) => {
+                    if let Some(file) = self.reply_after(range, &wait_for, millis).await? {
                         self.send_file(file).await?;
                         return Ok(None);
                     }
@@ -265,12 +263,13 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Sets the clock of the client's shard before its next commands, and returns the time.
-    fn set_time(&self) -> u64 {
+    /// Sets the clock of the shard that the next command is expected in, and returns the time.
+    fn set_time(&self) -> Result<u64, ShardMoved> {
         let mut server = self.server.borrow_mut();
-        let (shard, global) = self.session.shard_mut(&mut server);
+        let range = expected_range(&server, self.session);
+        let (shard, global) = server.shard_mut(range)?;
         shard.set_time(global);
-        shard.site.store.now()
+        Ok(shard.site.store.now())
     }
 
     /// Waits until everything was sent. Keeps reading if the client does not read: it may write a whole pipeline first.
@@ -279,7 +278,7 @@ impl<'a> Connection<'a> {
         if self.outgoing.is_done() {
             return Ok(());
         }
-        let max = if self.session.is_authorized { MAX_COMMAND } else { MAX_READ_AHEAD };
+        let max = if self.session.is_authorized() { MAX_COMMAND } else { MAX_READ_AHEAD };
         tokio::select! {
             sent = self.outgoing.finish() => sent,
             // A client that has ended its input may still read.
@@ -287,41 +286,39 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Waits while a script, the disk, a slow link or `CLIENT PAUSE` holds up a command. Fails if the client disconnects.
-    async fn wait_to_retry(&mut self) -> io::Result<()> {
+    /// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Fails if the client disconnects.
+    async fn wait_to_retry(&mut self, range: u16) -> io::Result<()> {
         let server = self.server;
-        let is_backlogged = |session: &Session| session.shard(&server.borrow()).backlog.is_on();
-        let was_backlogged = is_backlogged(self.session);
+        let shard = ShardHandle::new(server, range);
+        let is_backlogged = || shard.get().is_ok_and(|shard| shard.backlog.is_on());
+        let was_backlogged = is_backlogged();
         self.send_all().await?;
         let pause = server.borrow().global.pause.clone();
-        if self.session.is_throttled.take() {
-            wait_for_room(server).await;
-        } else if was_backlogged && !is_backlogged(self.session) {
+        if was_backlogged && !is_backlogged() {
             // The disk has caught up meanwhile.
         } else if pause.is_active() && !server.borrow().global.has_script() {
             tokio::select! { () = pause.over() => {}, error = self.input.disconnected() => return Err(error) }
-        } else {
-            let cleared = self.session.shard(&server.borrow()).backlog.cleared();
+        } else if let Ok(cleared) = shard.get().map(|shard| shard.backlog.cleared()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
-        self.set_time();
+        self.set_time()?;
         Ok(())
     }
 
     /// Waits for a condition, and writes the reply. Returns a file that must follow it.
-    async fn reply_after(&mut self, wait_for: &WaitFor, millis: u64) -> io::Result<Option<File>> {
+    async fn reply_after(&mut self, range: u16, wait_for: &WaitFor, millis: u64) -> io::Result<Option<File>> {
         self.send_all().await?;
-        let shard = &ShardHandle::new(self.server, self.session.range());
+        let shard = &ShardHandle::new(self.server, range);
         let block = self.wait(shard, wait_for, millis).await?;
         if shard.get().is_ok_and(|mut shard| wait_for.has_late_answer(&mut shard)) {
             self.wait(shard, wait_for, LATE_ANSWER).await?;
         }
-        Ok(answer(&mut self.server.borrow_mut(), self.session, wait_for, block))
+        Ok(self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block))
     }
 
     /// Waits until a condition holds, the time is over or `CLIENT UNBLOCK` ends it. Fails if the client disconnects.
     async fn wait(&mut self, shard: &ShardHandle, wait_for: &WaitFor, millis: u64) -> io::Result<Block> {
-        let client = &self.session.client;
+        let client = self.session.client();
         let Ok((mut confirmed, mut progress)) =
             shard.get().map(|shard| (shard.watch_confirmations(), shard.watch_progress()))
         else {
@@ -359,10 +356,10 @@ impl<'a> Connection<'a> {
     /// Sends a file after the replies.
     async fn send_file(&mut self, mut file: File) -> io::Result<()> {
         loop {
-            self.outgoing.take(&mut self.session.out.bytes);
+            self.outgoing.take(&mut self.session.out().bytes);
             self.send_all().await?;
-            self.session.out.bytes.clear();
-            if Read::by_ref(&mut file).take(OUTPUT as u64).read_to_end(&mut self.session.out.bytes)? == 0 {
+            self.session.out().bytes.clear();
+            if Read::by_ref(&mut file).take(OUTPUT as u64).read_to_end(&mut self.session.out().bytes)? == 0 {
                 return Ok(());
             }
         }
@@ -374,8 +371,8 @@ impl<'a> Connection<'a> {
         let replies = async {
             outgoing.finish().await?;
             session.deliver_waiting();
-            if !session.out.is_full() {
-                outgoing.take(&mut session.out.bytes);
+            if !session.out().is_full() {
+                outgoing.take(&mut session.out().bytes);
             }
             outgoing.finish().await
         };
@@ -430,61 +427,5 @@ impl InputBuffer<'_> {
         self.bytes.drain(..length);
         self.bytes.shrink_to(MAX_READ_AHEAD);
         self.client.buffers.set(Buffer::Input, self.bytes.len());
-    }
-}
-
-/// Replies after a wait. Returns a file that must follow.
-fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block: Block) -> Option<File> {
-    let start = session.out.bytes.len();
-    let is_unblocked = |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
-    let file = if let Some(shard) = server.shards.get(session.range()).filter(|shard| !is_unblocked(shard)) {
-        wait_for.answer(shard, &mut session.out)
-    } else {
-        // The key's range can have moved to another server.
-        let key = session.request.as_ref().map(|(_, task)| &task.key[..]);
-        let moved = server.misplaced(&session.client, key);
-        session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
-        None
-    };
-    if let Some(error) = session.out.error_at(start) {
-        server.command_stats.note_error(error);
-        if let Some(command) = commands::named(session.client.command().as_bytes()) {
-            server.command_stats.fail(command);
-        }
-    }
-    if session.request.is_some() {
-        session.end_request(server);
-    }
-    session.end_late_reply();
-    file
-}
-
-/// Hands over the replies. They are sent once the changes that they depend on are durable.
-fn hand_over(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
-    let has_replies = !session.out.bytes.is_empty();
-    if has_replies {
-        server.global.counters.output += session.out.bytes.len() as u64;
-        outgoing.take(&mut session.out.bytes);
-        outgoing.hold();
-    }
-    let last = Touched {
-        range: session.range(),
-        wrote: session.wrote,
-        has_written: std::mem::take(&mut session.has_written),
-    };
-    for Touched { range, wrote, has_written } in session.touched.drain(..).chain([last]) {
-        // A shard that has moved away has passed its changes on.
-        let Some(shard) = server.shards.get_mut(range) else { continue };
-        if has_written {
-            shard.request_commit();
-        }
-        if has_replies {
-            let decided = session.decided.take_if(|(of, _)| *of == range).map_or(0, |(_, end)| end);
-            shard.hold_replies(&server.global.config, outgoing, wrote, decided);
-        }
-    }
-    if has_replies {
-        outgoing.release();
-        server.global.enforce_budget();
     }
 }

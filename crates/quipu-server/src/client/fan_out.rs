@@ -5,112 +5,144 @@ use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_k
 use super::commands::{self, Response, Result};
 use super::session::Session;
 use crate::server::Server;
+use crate::server::handle::ShardMoved;
 use crate::shard::Shard;
+use crate::shard::global::Global;
 use crate::slots::slot;
 
 /// The number of bits of a cursor of `SCAN` within a shard. The others are the number of the range.
 const CURSOR: u32 = 32;
 
-/// Moves a session to the shard of its next command.
-pub(super) fn choose_shard(server: &mut Server, session: &mut Session, args: &[&[u8]]) {
-    let Some(command) = commands::find(args) else { return };
-    let Some(ranges) = server.global.config.range(0) else { return };
-    let range = match command.keys_of(args).first() {
-        Some(key) => ranges.of_slot(slot(key)).number,
-        None if session.transaction.is_open() || command.routing == Routing::Previous => return,
-        None => server.shards.first().range(),
+/// Returns the range in which a command runs.
+#[inline]
+pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -> u16 {
+    let first = server.shards.first().range();
+    if !server.shards.has_several() {
+        return first;
+    }
+    let previous = expected_range(server, session);
+    let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0)) else {
+        return previous;
     };
-    session.move_to(server, range);
+    match command.keys_of(args).first().map(|key| ranges.of_slot(slot(key)).number) {
+        Some(range) if server.shards.holds(range) => range,
+        None if !session.transaction().is_open() && command.routing != Routing::Previous => first,
+        // The keys of another server are refused with a redirection.
+        _ => previous,
+    }
 }
 
-/// Calls a function with the session in each shard, and returns the results. The reply then waits for all these shards.
+/// Returns the range of a command that follows the client's previous one. If that range has moved away, it
+/// is the first one, as for a new client. `EXEC` is then redirected by the check of its keys.
+#[inline]
+pub(super) fn expected_range(server: &Server, session: &Session) -> u16 {
+    session.previous_range(&server.shards).unwrap_or(server.shards.first().range())
+}
+
+/// Calls a function that uses other shards, and then makes `range` that of the client's latest command again.
+pub(super) fn returning_to<T>(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    act: impl FnOnce(&mut Server, &mut Session) -> Result<T>,
+) -> Result<T> {
+    let result = act(server, session);
+    session.use_shard(server, range)?;
+    result
+}
+
+/// Calls a function with each shard, also after an error. The reply then waits for all these shards.
 pub(super) fn in_each_shard<T>(
     server: &mut Server,
     session: &mut Session,
-    mut act: impl FnMut(&mut Server, &mut Session) -> T,
-) -> Vec<T> {
-    let here = session.range();
-    let mut results = Vec::new();
-    for range in server.shards.ranges() {
-        session.move_to(server, range);
-        results.push(act(server, session));
-    }
-    session.move_to(server, here);
-    results
+    range: u16,
+    mut act: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
+) -> Result<Vec<T>> {
+    returning_to(server, session, range, |server, session| {
+        let mut results = Vec::new();
+        for range in server.shards.ranges() {
+            let (shard, global) = session.use_shard(server, range)?;
+            results.push(act(shard, global));
+        }
+        results.into_iter().collect()
+    })
 }
 
-/// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in the session's shard.
+/// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in `range`.
 pub(super) fn run(
     server: &mut Server,
     session: &mut Session,
+    range: u16,
     command: &'static CommandSpec,
     args: &[&[u8]],
-) -> bool {
+) -> std::result::Result<bool, ShardMoved> {
     match command.routing {
-        Routing::Only => session.out.error(
+        Routing::Only => session.out().error(
             "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
         ),
-        Routing::Random => random_key(server, session, command, args),
+        Routing::Random => {
+            let chosen = random_range(server, session.database()).unwrap_or(range);
+            session.use_shard(server, chosen)?;
+            session.run(server, chosen, command, args)?;
+        }
         Routing::All
-            if command.needs_home(&session.shard(server).site.store, Database::STORED, &args[1..])
+            if command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
                 && !server.shards.iter().all(Shard::decides_about_all) =>
         {
-            session.out.error("ERR another site is the home of a range of keys: call the command there");
+            session.out().error("ERR another site is the home of a range of keys: call the command there");
         }
         Routing::All => {
-            let start = session.out.bytes.len();
-            in_each_shard(server, session, |server, session| {
-                let begin = session.out.bytes.len();
-                session.run(server, command, args);
+            let start = session.out().bytes.len();
+            for range in server.shards.ranges() {
+                let begin = session.out().bytes.len();
+                session.use_shard(server, range)?;
+                session.run(server, range, command, args)?;
                 // The first error stays, or else the first reply.
-                let out = &mut session.out;
+                let out = session.out();
                 if out.error_at(start).is_none() && out.error_at(begin).is_some() {
                     out.bytes.drain(start..begin);
                 } else if begin > start {
                     out.bytes.truncate(begin);
                 }
-            });
+            }
         }
-        _ => return false,
+        _ => return Ok(false),
     }
-    true
+    session.use_shard(server, range).map(|_| true)
 }
 
 /// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
 pub(super) fn read_keys(
     server: &mut Server,
     session: &mut Session,
+    range: u16,
     command: &CommandSpec,
     args: &[&[u8]],
 ) -> Option<Result> {
-    let result = match command.routing {
-        Routing::ByCursor => return Some(scan(server, session, &args[1..])),
+    let database = session.database();
+    Some(match command.routing {
+        Routing::ByCursor => {
+            returning_to(server, session, range, |server, session| scan(server, session, &args[1..]))
+        }
         Routing::CountKeys => {
-            let counts = in_each_shard(server, session, |server, session| {
-                let store = session.store(server);
-                Ok(count_keys(store, store.database(session.database)?))
+            let counts = in_each_shard(server, session, range, |Shard { site, .. }, _| {
+                let database = site.store.database(database)?;
+                Ok(count_keys(&mut site.store, database))
             });
-            counts.into_iter().sum::<Result<usize>>().map(Response::from)
+            counts.map(|counts| counts.iter().sum::<usize>().into())
         }
         Routing::ListKeys => {
-            let mut keys = Vec::new();
-            let results = in_each_shard(server, session, |server, session| {
-                let store = session.store(server);
-                keys.extend(
-                    matching_keys(store, store.database(session.database)?, args[1])
-                        .into_iter()
-                        .map(Response::from),
-                );
-                Ok(())
+            let lists = in_each_shard(server, session, range, |Shard { site, .. }, _| {
+                let keys = matching_keys(&site.store, site.store.database(database)?, args[1]);
+                Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
             });
-            results.into_iter().collect::<Result<()>>().map(|()| Response::Array(keys))
+            lists.map(|lists| Response::array(lists.into_iter().flatten()))
         }
         _ => return None,
-    };
-    Some(result)
+    })
 }
 
-/// Continues with the next shard when one has no more keys.
+/// Runs `SCAN`. It continues with the next shard when one has no more keys.
 fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let page =
         |next: u64, keys: Vec<&[u8]>| Response::Array(vec![next.to_string().into(), Response::array(keys)]);
@@ -120,27 +152,18 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let Some(range) = rest.next() else { return Ok(page(0, Vec::new())) };
     let first = u64::from(range) << CURSOR;
     let within = cursor.saturating_sub(first).to_string();
-    let here = session.range();
-    session.move_to(server, range);
-    let store = session.store(server);
-    let result = store.database(session.database).map_err(String::from).and_then(|database| {
-        Ok(match scan_keys(store, database, &[&[within.as_bytes()], &args[1..]].concat())? {
-            (0, keys) => page(rest.next().map_or(0, |following| u64::from(following) << CURSOR), keys),
-            (next, keys) => page(first | next as u64, keys),
-        })
-    });
-    session.move_to(server, here);
-    Ok(result?)
+    let store = &session.use_shard(server, range)?.0.site.store;
+    let database = store.database(session.database())?;
+    Ok(match scan_keys(store, database, &[&[within.as_bytes()], &args[1..]].concat())? {
+        (0, keys) => page(rest.next().map_or(0, |following| u64::from(following) << CURSOR), keys),
+        (next, keys) => page(first | next as u64, keys),
+    })
 }
 
 /// Chooses a shard by its number of keys, so that each key is as likely as the others.
-fn random_key(server: &mut Server, session: &mut Session, command: &'static CommandSpec, args: &[&[u8]]) {
-    let here = session.range();
-    let size = |shard: &Shard| shard.site.store.keys_in(session.database).0;
+fn random_range(server: &Server, database: usize) -> Option<u16> {
+    let size = |shard: &Shard| shard.site.store.keys_in(database).0;
     let mut place = fastrand::usize(..server.shards.iter().map(size).sum::<usize>().max(1));
-    let chosen =
-        server.shards.iter().find(|shard| place.checked_sub(size(shard)).map(|rest| place = rest).is_none());
-    session.move_to(server, chosen.map_or(here, Shard::range));
-    session.run(server, command, args);
-    session.move_to(server, here);
+    let is_chosen = |shard: &&Shard| place.checked_sub(size(shard)).map(|rest| place = rest).is_none();
+    server.shards.iter().find(is_chosen).map(Shard::range)
 }

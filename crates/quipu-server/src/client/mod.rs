@@ -3,23 +3,18 @@
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
 //! 2. `pipeline.rs` parses the input, and passes each command to the client's `session.rs`, which can queue it in a `transaction.rs`.
 //! 3. `admission.rs` refuses or delays it. `fan_out.rs` chooses its shards.
-//! 4. `dispatch.rs` runs it: in the store, at the home (`forward.rs`), as a `script.rs`, `blocking.rs`, or as one of the server's
-//!    `commands/`.
+//! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`, `registry`,
 //! `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
 
 mod admission;
-mod blocking;
 pub(crate) mod commands;
 pub(crate) mod connection;
-mod dispatch;
 mod fan_out;
-mod forward;
 pub(crate) mod listen;
 mod pipeline;
-mod script;
 pub(crate) mod session;
 mod transaction;
 mod wait_for;

@@ -24,12 +24,14 @@ pub(super) enum Stop {
     Incomplete(usize),
     /// The replies must be sent, and other clients served, before more commands are executed.
     Yield,
-    /// The client waits for a condition, or until a time in milliseconds is over.
-    Wait(WaitFor, u64),
-    /// A script continues.
-    Script(Box<Script>),
-    /// The next command waits for a script of another client, for the disk, or for the end of a pause.
-    Retry,
+    /// The client waits in a range for a condition, or until a time in milliseconds is over.
+    Wait(u16, WaitFor, u64),
+    /// A script continues in a range.
+    Script(u16, Box<Script>),
+    /// The next command waits in a range: for another client's script, the disk, or the end of a pause.
+    Retry(u16),
+    /// The next command waits for room in the queues of published messages.
+    Throttle,
     /// The connection ends.
     Close,
 }
@@ -37,7 +39,7 @@ pub(super) enum Stop {
 impl Stop {
     /// Returns the length of the input that is done after a command of a length.
     const fn taken(&self, length: usize) -> usize {
-        if matches!(self, Self::Retry) { 0 } else { length }
+        if matches!(self, Self::Retry(_) | Self::Throttle) { 0 } else { length }
     }
 }
 
@@ -45,16 +47,16 @@ impl Stop {
 pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
     let mut at = 0;
     let mut commands = SmallVec::new();
-    session.check_shard(server);
     while at < input.len() {
         if at >= SHARE {
             return (at, Stop::Yield);
         }
-        let (shard, global) = session.shard_mut(server);
-        shard.make_room(global);
-        read_ahead(&input[at..], session.is_authorized, &mut commands);
+        if let Ok((shard, global)) = server.shard_mut(fan_out::expected_range(server, session)) {
+            shard.make_room(global);
+        }
+        read_ahead(&input[at..], session.is_authorized(), &mut commands);
         if commands.is_empty() {
-            session.client.set_pending_input(input.len() - at);
+            session.client().set_pending_input(input.len() - at);
             let (length, result) = execute_other(server, session, &input[at..]);
             if let Err(stop) = result {
                 return (at + stop.taken(length), stop);
@@ -64,20 +66,20 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
         let arg = |args: &Args<'a>, index| args.get(index).copied().unwrap_or_default();
         if !server.shards.has_several() {
             let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
-            session.store(server).keys.find_cells(names);
+            server.shards.first_mut().site.store.keys.find_cells(names);
         }
         for (index, (args, length)) in commands.iter().enumerate() {
-            session.client.set_pending_input(input.len() - at);
+            session.client().set_pending_input(input.len() - at);
             if !server.shards.has_several() {
-                session.store(server).keys.expect_cell(index);
+                server.shards.first_mut().site.store.keys.expect_cell(index);
             }
             if *length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
-                session.out.error("ERR Protocol error: invalid bulk length");
+                session.out().error("ERR Protocol error: invalid bulk length");
                 return (at, Stop::Close);
             }
-            if let Err(stop) = execute_one(server, session, args) {
+            if let Err(stop) = session.execute(server, args) {
                 return (at + stop.taken(*length), stop);
             }
             at += length;
@@ -114,51 +116,20 @@ fn read_ahead<'a>(
 /// Executes a line of text, or stops at input that is no complete command. Returns the length of what was executed.
 #[inline(never)]
 fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
-    match parse(input, session.is_authorized) {
+    match parse(input, session.is_authorized()) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
         Request::Invalid(error) => {
-            session.out.error(&error);
+            session.out().error(&error);
             (0, Err(Stop::Close))
         }
         // A malicious page could make a browser send commands after its HTTP headers.
         Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
         Request::Line(args, length) => {
             let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            (length, execute_one(server, session, &args))
+            (length, session.execute(server, &args))
         }
-        Request::Command(args, length) => (length, execute_one(server, session, &args)),
+        Request::Command(args, length) => (length, session.execute(server, &args)),
     }
-}
-
-#[expect(clippy::inline_always, reason = "each command passes here")]
-#[inline(always)]
-fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result<(), Stop> {
-    session.deliver_waiting();
-    if server.shards.has_several() {
-        fan_out::choose_shard(server, session, args);
-    }
-    let start = session.out.bytes.len();
-    session.execute(server, args);
-    let yields = match session.stop.take() {
-        None => false,
-        Some(Stop::Yield) => true,
-        // The reply follows later, or it is the last one.
-        Some(stop) => return Err(stop),
-    };
-    if let Some(error) = session.out.error_at(start) {
-        server.command_stats.note_error(error);
-    }
-    session.suppress_reply(start);
-    if yields {
-        return Err(Stop::Yield);
-    }
-    if !session.out.has_reached(OUTPUT) {
-        return Ok(());
-    }
-    if session.out.is_full() {
-        session.out.discard_from(start);
-    }
-    Err(Stop::Yield)
 }
 
 fn is_http(args: &[Vec<u8>]) -> bool {

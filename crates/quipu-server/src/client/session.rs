@@ -1,25 +1,38 @@
 //! The session of one client: the state that Redis keeps for each connection.
+//!
+//! A session has no current shard. Each command is routed to a range, which is passed as an argument.
+//!
+//! - `dispatch.rs`: running a command. `script.rs`, `blocking.rs`, `forward.rs`: commands that reply later.
+//! - `dependencies.rs`: the changes that replies wait for.
 
-use std::cell::Cell;
+mod blocking;
+mod dependencies;
+mod dispatch;
+mod forward;
+mod script;
+
 use std::rc::Rc;
 
-use quipu_site::{Task, Wal};
-use quipu_store::{CommandSpec, Output, Store, flag};
+use quipu_site::Task;
+use quipu_store::{CommandSpec, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::commands;
-use super::pipeline::Stop;
-use super::transaction::Transaction;
+use super::pipeline::{OUTPUT, Stop};
+use super::transaction::{Queued, Transaction};
 use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
 use crate::net::resp::Writer;
 use crate::pubsub::channels::Subscriptions;
 use crate::registry::buffers::Buffer;
-use crate::registry::client::Push;
-use crate::registry::client::{Client, ClientState};
+use crate::registry::client::{Client, ClientState, Push};
+use crate::registry::outgoing::Outgoing;
 use crate::server::Server;
+use crate::server::handle::ShardMoved;
+use crate::server::shards::Shards;
 use crate::shard::Shard;
 use crate::shard::global::Global;
+use dependencies::Dependencies;
 
 /// The state of `CLIENT REPLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,59 +45,46 @@ pub(super) enum ReplyMode {
     Off,
 }
 
-/// The changes of one shard on which a client's replies depend.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Touched {
-    pub(super) range: u16,
-    /// The position in the WAL before which the client's changes are.
-    pub(super) wrote: u64,
-    pub(super) has_written: bool,
+/// A request to a home.
+struct HomeRequest {
+    range: u16,
+    number: u64,
+    task: Task,
 }
 
-/// The state of one connection.
+/// The state of one connection. Its methods keep the client's line in `CLIENT LIST` up to date.
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub(crate) struct Session {
-    pub(crate) client: Rc<Client>,
-    pub(crate) out: Writer,
-    pub(crate) is_authorized: bool,
+    client: Rc<Client>,
+    out: Writer,
+    is_authorized: bool,
     /// The selected database.
-    pub(super) database: usize,
-    pub(super) transaction: Transaction,
-    pub(super) subscriptions: Subscriptions,
+    database: usize,
+    transaction: Transaction,
+    subscriptions: Subscriptions,
+    dependencies: Dependencies,
     /// The messages to the client that are not replies.
-    pub(crate) messages: UnboundedReceiver<Push>,
+    messages: UnboundedReceiver<Push>,
     /// The reason for which the pipeline does not go on after the running command.
-    pub(super) stop: Option<Stop>,
-    pub(super) reply_mode: ReplyMode,
+    stop: Option<Stop>,
+    reply_mode: ReplyMode,
     /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
-    pub(super) has_messages: bool,
-    /// Another site has all changes made here by this client if it has the WAL up to this position.
-    pub(super) wrote: u64,
-    /// True if a command may have changed something since the last replies were handed over.
-    pub(super) has_written: bool,
-    /// The request to a home that the client waits for.
-    pub(super) request: Option<(u64, Task)>,
-    /// The range and the end of its WAL when the latest result arrived, until the reply is handed over.
-    pub(super) decided: Option<(u16, u64)>,
-    /// True if the next command waits for room in a queue of published messages.
-    pub(super) is_throttled: Cell<bool>,
+    has_messages: bool,
+    /// The request that the client waits for.
+    request: Option<HomeRequest>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
-    pub(crate) reads_here: bool,
+    reads_here: bool,
     /// False for a client over HTTP, which gets only replies.
-    pub(crate) gets_messages: bool,
+    gets_messages: bool,
     /// True after `PSYNC`, which only replicas call.
-    pub(super) is_replica: bool,
-    /// The range of the client's latest command.
-    range: u16,
-    /// Other shards on which the replies depend that are not handed over yet.
-    pub(super) touched: Vec<Touched>,
+    is_replica: bool,
     /// The last command, if it was one of the store, and its name as the client wrote it.
     last: Option<&'static CommandSpec>,
     spelling: Vec<u8>,
 }
 
 impl Session {
-    pub(crate) fn new(server: &Server, client: &Rc<Client>) -> Self {
+    pub(super) fn new(server: &Server, client: &Rc<Client>) -> Self {
         Self {
             client: Rc::clone(client),
             out: Writer::default(),
@@ -92,46 +92,44 @@ impl Session {
             database: 0,
             transaction: Transaction::default(),
             subscriptions: Subscriptions::default(),
+            dependencies: Dependencies::new(server.shards.first().range()),
             messages: client.open_queue(),
             stop: None,
             reply_mode: ReplyMode::On,
             has_messages: false,
-            wrote: 0,
-            has_written: false,
             request: None,
-            decided: None,
-            is_throttled: Cell::new(false),
             reads_here: false,
             gets_messages: true,
             is_replica: false,
-            range: server.shards.first().range(),
-            touched: Vec::new(),
             last: None,
             spelling: Vec::new(),
         }
     }
 
-    /// Returns the range of the client's latest command.
-    pub(super) const fn range(&self) -> u16 {
-        self.range
+    /// Creates the session of a client over HTTP, which may not call commands without a reply.
+    pub(crate) fn over_http(server: &Server, client: &Rc<Client>) -> Self {
+        Self { gets_messages: false, ..Self::new(server, client) }
     }
 
-    /// Returns the shard of the running command. [`Session::check_shard`] has made sure that the server holds it.
-    #[inline]
-    pub(super) fn shard<'a>(&self, server: &'a Server) -> &'a Shard {
-        server.shards.get_or_first(self.range)
+    pub(crate) const fn client(&self) -> &Rc<Client> {
+        &self.client
     }
 
-    /// Returns the shard of the running command for changes, with the global state.
-    #[inline]
-    pub(super) fn shard_mut<'a>(&self, server: &'a mut Server) -> (&'a mut Shard, &'a mut Global) {
-        (server.shards.get_or_first_mut(self.range), &mut server.global)
+    /// Returns the buffer for replies.
+    pub(crate) const fn out(&mut self) -> &mut Writer {
+        &mut self.out
     }
 
-    /// Returns the store of the running command.
-    #[inline]
-    pub(super) fn store<'a>(&self, server: &'a mut Server) -> &'a mut Store {
-        &mut self.shard_mut(server).0.site.store
+    pub(super) const fn database(&self) -> usize {
+        self.database
+    }
+
+    pub(super) const fn transaction(&self) -> &Transaction {
+        &self.transaction
+    }
+
+    pub(crate) const fn is_authorized(&self) -> bool {
+        self.is_authorized
     }
 
     /// Returns true if the client uses RESP2 and has subscriptions. It can then only receive messages.
@@ -140,36 +138,191 @@ impl Session {
         !self.out.is_resp3 && !self.subscriptions.is_empty()
     }
 
-    /// Continues in the first shard if the client's has moved to another server while it waited.
+    /// Returns the range of the client's previous command, unless that has moved to another server.
     #[inline]
-    pub(super) fn check_shard(&mut self, server: &Server) {
-        if !server.shards.holds(self.range) {
-            self.range = server.shards.first().range();
-            self.wrote = 0;
-            self.has_written = false;
+    pub(super) fn previous_range(&self, shards: &Shards) -> Option<u16> {
+        Some(self.dependencies.latest_range()).filter(|range| shards.holds(*range))
+    }
+
+    /// Returns the position up to which another site needs a shard's WAL to have the client's changes.
+    pub(super) fn written(&self, shard: &Shard) -> u64 {
+        self.dependencies.written(shard)
+    }
+
+    /// Returns the error if the session's state does not allow a command.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(super) fn check(&self, command: &CommandSpec) -> Result<(), String> {
+        if !self.gets_messages && command.has(flag::NO_REPLY) {
+            return Err("ERR this command has no reply over HTTP".to_owned());
+        }
+        if !self.is_authorized && !command.has(flag::NO_AUTH) {
+            return Err("NOAUTH Authentication required.".to_owned());
+        }
+        if self.is_only_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
+            return Err(format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+                command.name
+            ));
+        }
+        if self.transaction.is_open() && command.has(flag::NO_MULTI) {
+            return Err("ERR Command not allowed inside a transaction".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Makes the client act as a user whose password it has given.
+    pub(super) fn log_in(&mut self, user: String) {
+        self.client.profile.user.replace(user);
+        self.is_authorized = true;
+    }
+
+    pub(super) fn select(&mut self, database: usize) {
+        self.database = database;
+        self.show_state();
+    }
+
+    pub(super) fn set_protocol(&mut self, is_resp3: bool) {
+        self.out.is_resp3 = is_resp3;
+        self.show_state();
+    }
+
+    /// Lets reading commands run at this site even if their keys have a home, or ends that.
+    pub(crate) const fn set_reads_here(&mut self, reads_here: bool) {
+        self.reads_here = reads_here;
+    }
+
+    /// Applies `CLIENT REPLY`. Skipping one reply does not switch the later ones on.
+    pub(super) fn set_reply_mode(&mut self, mode: ReplyMode) {
+        if (self.reply_mode, mode) != (ReplyMode::Off, ReplyMode::SkipNext) {
+            self.reply_mode = mode;
         }
     }
 
-    /// Continues in another shard, if this server has it.
-    pub(super) fn move_to(&mut self, server: &mut Server, range: u16) {
-        if range != self.range
-            && let Some(shard) = server.shards.get_mut(range)
-        {
-            let has_written = std::mem::take(&mut self.has_written);
-            self.touched.push(Touched {
-                range: self.range,
-                wrote: std::mem::take(&mut self.wrote),
-                has_written,
-            });
-            self.range = range;
-            shard.set_time(&server.global);
+    /// Notes a call of `PSYNC`, which only replicas make.
+    pub(super) const fn note_replica(&mut self) {
+        self.is_replica = true;
+    }
+
+    pub(super) const fn is_replica(&self) -> bool {
+        self.is_replica
+    }
+
+    /// Ends the connection after the reply to the running command.
+    pub(super) fn quit(&mut self) {
+        self.stop = Some(Stop::Close);
+    }
+
+    /// Begins to queue commands.
+    pub(super) fn open_transaction(&mut self) {
+        self.transaction.open();
+        self.show_state();
+    }
+
+    /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
+    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, &'static str> {
+        self.transaction.take_queue()
+    }
+
+    /// Notes that the queued commands run now.
+    pub(super) fn start_transaction(&mut self, shards: &mut Shards) {
+        self.transaction.start(shards);
+    }
+
+    /// Drops the queued commands and the watched keys.
+    pub(super) fn end_transaction(&mut self, shards: &mut Shards) {
+        self.transaction.end(shards);
+        self.show_state();
+    }
+
+    /// Watches a key of the selected database. Fails with the error reply.
+    pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), &'static str> {
+        let name = shard.site.store.database(self.database)?.name_of(key).into_owned();
+        self.transaction.watch(shard.range(), &mut shard.site.store, name);
+        self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
+        Ok(())
+    }
+
+    pub(super) fn unwatch(&mut self, shards: &mut Shards) {
+        self.transaction.unwatch(shards);
+        self.show_state();
+    }
+
+    /// Adds a subscription, and confirms it.
+    pub(super) fn subscribe(
+        &mut self,
+        shard: &mut Shard,
+        global: &mut Global,
+        is_pattern: bool,
+        name: &[u8],
+    ) {
+        if self.subscriptions.add(&mut global.channels, is_pattern, name, &self.client) {
+            shard.note_subscribers(&global.channels, is_pattern, name, true);
         }
+        self.confirm(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name));
+    }
+
+    /// Removes the subscriptions with these names, or all if there are no names, and confirms each.
+    pub(super) fn unsubscribe(
+        &mut self,
+        shard: &mut Shard,
+        global: &mut Global,
+        is_pattern: bool,
+        names: &[&[u8]],
+    ) {
+        let kind = if is_pattern { "punsubscribe" } else { "unsubscribe" };
+        let names = match names {
+            [] => self.subscriptions.list(is_pattern),
+            _ => names.iter().map(|name| name.to_vec()).collect(),
+        };
+        if names.is_empty() {
+            self.confirm(kind, None);
+        }
+        for name in names {
+            self.remove_subscription(shard, global, is_pattern, &name);
+            self.confirm(kind, Some(&name));
+        }
+    }
+
+    fn remove_subscription(&mut self, shard: &mut Shard, global: &mut Global, is_pattern: bool, name: &[u8]) {
+        if self.subscriptions.remove(&mut global.channels, is_pattern, name, self.client.id) {
+            shard.note_subscribers(&global.channels, is_pattern, name, false);
+        }
+    }
+
+    /// Writes the message that confirms a change of the subscriptions.
+    fn confirm(&mut self, kind: &str, name: Option<&[u8]>) {
+        let (names, patterns) = self.subscriptions.counts();
+        self.has_messages = true;
+        self.out.push(3);
+        self.out.bulk(kind.as_bytes());
+        if let Some(name) = name {
+            self.out.bulk(name)
+        } else {
+            self.out.null()
+        }
+        self.out.integer(i64::try_from(names + patterns).unwrap_or(i64::MAX));
+        self.show_state();
+    }
+
+    /// Returns the shard of a range for a command. The client's replies then wait for its WAL.
+    #[inline]
+    pub(super) fn use_shard<'a>(
+        &mut self,
+        server: &'a mut Server,
+        range: u16,
+    ) -> Result<(&'a mut Shard, &'a mut Global), ShardMoved> {
+        let (shard, global) = server.shard_mut(range)?;
+        if self.dependencies.note_use(range) {
+            shard.set_time(global);
+        }
+        Ok((shard, global))
     }
 
     /// Returns the command that `args` call. Most clients repeat the same command many times.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn find(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
+    fn find(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
         if self.last.is_some() && self.spelling == args[0] {
             return self.last;
         }
@@ -188,29 +341,41 @@ impl Session {
     /// Notes that the client waits for the shard's next frame, which will have its changes.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn note_write(&mut self, server: &mut Server) {
-        let (shard, global) = self.shard_mut(server);
+    pub(super) fn note_write(&mut self, shard: &mut Shard, global: &Global) {
         if let Some(following) = global.migration.following() {
             following.progress.note_write(&self.client.address);
         }
-        self.wrote = shard.wal.end() + 1;
-        self.has_written = true;
+        self.dependencies.note_write(shard);
         shard.backlog.note_write(&shard.site.store);
     }
 
     /// Notes a write, and serves the clients that it unblocks. In a transaction they wait for its end.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn finish_write(&mut self, server: &mut Server) {
-        self.note_write(server);
+    pub(super) fn finish_write(&mut self, shard: &mut Shard, global: &mut Global) {
+        self.note_write(shard, global);
         if !self.transaction.is_running() {
-            let (shard, global) = self.shard_mut(server);
             shard.serve_blocked(global);
         }
     }
 
+    /// Hands over the replies. They are sent once the changes that they depend on are durable.
+    pub(super) fn hand_over(&mut self, server: &mut Server, outgoing: &Rc<Outgoing>) {
+        let has_replies = !self.out.bytes.is_empty();
+        if has_replies {
+            server.global.counters.output += self.out.bytes.len() as u64;
+            outgoing.take(&mut self.out.bytes);
+            outgoing.hold();
+        }
+        self.dependencies.hold(&mut server.shards, &server.global.config, has_replies.then_some(outgoing));
+        if has_replies {
+            outgoing.release();
+            server.global.enforce_budget();
+        }
+    }
+
     /// Completes the reply to a command that has waited. It is the only one in the buffer.
-    pub(super) fn end_late_reply(&mut self) {
+    fn end_late_reply(&mut self) {
         self.suppress_reply(0);
         if self.out.is_full() {
             self.out.discard_from(0);
@@ -219,7 +384,7 @@ impl Session {
 
     /// Removes the reply that begins at `start`, if `CLIENT REPLY` has switched it off.
     #[inline]
-    pub(super) fn suppress_reply(&mut self, start: usize) {
+    fn suppress_reply(&mut self, start: usize) {
         let has_messages = std::mem::take(&mut self.has_messages);
         match self.reply_mode {
             ReplyMode::On => {}
@@ -236,12 +401,11 @@ impl Session {
     }
 
     /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.
-    pub(super) fn wait(&mut self, server: &Server, wait_for: WaitFor, millis: u64) {
-        let shard = self.shard(server);
-        if self.transaction.is_running() || wait_for.is_reached(shard, &server.global) {
+    pub(super) fn wait(&mut self, shard: &Shard, global: &Global, wait_for: WaitFor, millis: u64) {
+        if self.transaction.is_running() || wait_for.is_reached(shard, global) {
             wait_for.answer(shard, &mut self.out);
         } else {
-            self.stop = Some(Stop::Wait(wait_for, millis));
+            self.stop = Some(Stop::Wait(shard.range(), wait_for, millis));
         }
     }
 
@@ -252,13 +416,13 @@ impl Session {
         self.reads_here = false;
         for is_pattern in [false, true] {
             for name in self.subscriptions.list(is_pattern) {
-                self.unsubscribe(server, is_pattern, &name);
+                self.remove_subscription(server.shards.first_mut(), &mut server.global, is_pattern, &name);
             }
         }
         server.monitors.remove(self.client.id);
         // The changes of a paused script stay, as after an error.
         if server.global.script.end(self.client.id).is_some() {
-            self.shard(server).request_commit();
+            server.shards.iter().for_each(Shard::request_commit);
         }
         server.set_tracking(&self.client, None);
         self.client.profile.name.take();
@@ -278,15 +442,8 @@ impl Session {
         server.global.clients.remove(&self.client);
     }
 
-    pub(super) fn unsubscribe(&mut self, server: &mut Server, is_pattern: bool, name: &[u8]) {
-        let (shard, global) = self.shard_mut(server);
-        if self.subscriptions.remove(&mut global.channels, is_pattern, name, self.client.id) {
-            shard.note_subscribers(&global.channels, is_pattern, name, false);
-        }
-    }
-
     /// Updates the state that `CLIENT LIST` shows.
-    pub(super) fn show_state(&self) {
+    fn show_state(&self) {
         let (names, patterns) = self.subscriptions.counts();
         let state = ClientState {
             names,
@@ -311,8 +468,31 @@ impl Session {
         }
     }
 
+    /// Waits for the next message that is not a reply.
+    pub(super) async fn next_message(&mut self) -> Option<Push> {
+        self.messages.recv().await
+    }
+
+    /// Replaces the queue from which messages are written between replies. Returns the previous one.
+    pub(crate) const fn replace_messages(
+        &mut self,
+        queue: UnboundedReceiver<Push>,
+    ) -> UnboundedReceiver<Push> {
+        std::mem::replace(&mut self.messages, queue)
+    }
+
+    /// Writes a message, and those that wait behind it until there is enough to send.
+    pub(super) fn deliver_from(&mut self, first: &Push) {
+        self.deliver(first);
+        while !self.out.has_reached(OUTPUT)
+            && let Ok(message) = self.messages.try_recv()
+        {
+            self.deliver(&message);
+        }
+    }
+
     /// Writes a message that is not a reply.
-    pub(super) fn deliver(&mut self, message: &Push) {
+    fn deliver(&mut self, message: &Push) {
         self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),

@@ -7,7 +7,6 @@ use quipu_crdt::VersionVector;
 use quipu_site::Outcome;
 use quipu_store::{Output, play};
 
-use super::forward::unreachable_home;
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::shard::Shard;
@@ -106,4 +105,11 @@ fn knows(shard: &Shard, version: &VersionVector) -> bool {
 fn sites_with(shard: &Shard, position: u64) -> i64 {
     let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(1)).count();
     i64::try_from(there).unwrap_or(i64::MAX)
+}
+
+/// Returns the error for a command whose home cannot be reached.
+pub(super) fn unreachable_home(home: &str) -> String {
+    format!(
+        "LOADING {home} decides about this key and cannot be reached: try again, or move the home with `quipu home`"
+    )
 }

@@ -71,9 +71,8 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
-        let mut session = Session::new(&server.borrow(), client);
-        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), &session.client));
-        session.gets_messages = false;
+        let session = Session::over_http(&server.borrow(), client);
+        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.client()));
         Self { server, session, outgoing }
     }
 
@@ -87,11 +86,11 @@ impl Caller {
     /// Begins a request with a new session, and executes `auth` unless it is empty. Returns true if no password was needed.
     pub(super) async fn log_in(&mut self, auth: Vec<u8>) -> Result<bool, Problem> {
         self.session.reset(&mut self.server.borrow_mut());
-        self.session.out.is_resp3 = true;
-        let is_open = self.session.is_authorized;
+        self.session.out().is_resp3 = true;
+        let is_open = self.session.is_authorized();
         match read_replies(&self.run(auth).await).pop() {
             Some(Reply::Error(error)) => Err(Problem::of_reply(&error)),
-            _ if self.session.is_authorized => Ok(is_open),
+            _ if self.session.is_authorized() => Ok(is_open),
             _ => Err(Problem::no_password()),
         }
     }
@@ -104,20 +103,20 @@ impl Caller {
             .await;
         let _ = self.outgoing.finish().await;
         let mut replies = self.outgoing.take_sent();
-        if self.session.out.is_full() {
+        if self.session.out().is_full() {
             // HTTP can report what RESP cannot, so the connection stays.
-            self.session.client.buffers.set_over_output_limit(false);
-            self.session.out = Writer::default();
-            self.session.out.is_resp3 = true;
+            self.session.client().buffers.set_over_output_limit(false);
+            *self.session.out() = Writer::default();
+            self.session.out().is_resp3 = true;
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
         let mut server = self.server.borrow_mut();
-        let limit = self.session.client.reply_limit(server.global.config.max_memory);
+        let limit = self.session.client().reply_limit(server.global.config.max_memory);
         if conversion_size(&replies) > limit.saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION) {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
         // The replies count until they have become a response.
-        self.session.client.buffers.set(Buffer::Output, replies.len());
+        self.session.client().buffers.set(Buffer::Output, replies.len());
         server.global.enforce_budget();
         replies
     }

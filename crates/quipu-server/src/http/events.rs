@@ -166,16 +166,16 @@ impl Watch {
     /// Sends events until the reader has gone, or lags too much.
     async fn follow(self, caller: &mut Caller) {
         // The session would mix the messages into replies.
-        let mut messages = std::mem::replace(&mut caller.session.messages, mpsc::unbounded_channel().1);
+        let mut messages = caller.session.replace_messages(mpsc::unbounded_channel().1);
         // A reader sees what this site has, even if another one decides about the key.
-        caller.session.reads_here = true;
+        caller.session.set_reads_here(true);
 
         let scope = Scope::Prefixes(self.keys.union(&self.prefixes).cloned().collect());
         let mode = TrackingMode { scope, ..TrackingMode::default() };
-        caller.server.borrow_mut().set_tracking(&caller.session.client, Some(mode));
+        caller.server.borrow_mut().set_tracking(caller.session.client(), Some(mode));
         self.send(caller, &mut messages).await;
-        caller.server.borrow_mut().set_tracking(&caller.session.client, None);
-        caller.session.messages = messages;
+        caller.server.borrow_mut().set_tracking(caller.session.client(), None);
+        caller.session.replace_messages(messages);
     }
 
     async fn send(&self, caller: &mut Caller, messages: &mut mpsc::UnboundedReceiver<Push>) {
@@ -186,7 +186,7 @@ impl Watch {
             tokio::select! {
                 biased;
                 Some(message) = messages.recv() => {
-                    caller.session.client.buffers.remove_message(message.size());
+                    caller.session.client().buffers.remove_message(message.size());
                     if !self.enqueue(message, &mut backlog) {
                         return;
                     }
@@ -196,7 +196,7 @@ impl Watch {
                     if let Some(key) = backlog.next(caller).await
                         && let Some(event) = event(caller, key).await
                     {
-                        let buffers = &caller.session.client.buffers;
+                        let buffers = &caller.session.client().buffers;
                         buffers.set(Buffer::Output, 0);
                         buffers.set(Buffer::Response, buffers.get(Buffer::Response) + event.len());
                         room.send(event);

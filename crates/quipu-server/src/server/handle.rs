@@ -1,5 +1,6 @@
 //! The access of tasks to the server and to one shard. No borrow lasts across an `await`.
 
+use std::borrow::Cow;
 use std::cell::{Ref, RefCell, RefMut};
 use std::io;
 use std::rc::Rc;
@@ -29,6 +30,13 @@ pub(crate) struct ShardHandle {
 pub(crate) struct ShardMoved;
 
 const MOVED: &str = "the range has moved to another server";
+
+impl From<ShardMoved> for Cow<'static, str> {
+    /// Returns the error reply.
+    fn from(_: ShardMoved) -> Self {
+        format!("CLUSTERDOWN {MOVED}").into()
+    }
+}
 
 impl From<ShardMoved> for io::Error {
     fn from(_: ShardMoved) -> Self {
@@ -72,8 +80,7 @@ impl ShardHandle {
 
     /// Calls a function with the shard and the global state.
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Shard, &mut Global) -> T) -> Result<T, ShardMoved> {
-        let Server { shards, global, .. } = &mut *self.server.borrow_mut();
-        Ok(act(shards.get_mut(self.range).ok_or(ShardMoved)?, global))
+        self.server.borrow_mut().shard_mut(self.range).map(|(shard, global)| act(shard, global))
     }
 
     /// Passes an event to the site once no script is paused: the store must not change before the script's end.

@@ -8,11 +8,12 @@
 pub(crate) mod handle;
 mod replicated;
 pub(crate) mod shards;
-mod users;
+pub(crate) mod users;
 
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use quipu_store::Store;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -26,9 +27,11 @@ use crate::migration::state::MAX_RELEASED;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
-use crate::pubsub::tracking::{TrackingMode, redirect};
+use crate::pubsub::tracking::TrackingMode;
 use crate::registry::client::Client;
+use crate::shard::Shard;
 use crate::shard::global::Global;
+use handle::ShardMoved;
 use replicated::Merged;
 use shards::Shards;
 
@@ -84,6 +87,24 @@ impl Server {
             stop: Rc::default(),
             merged: Vec::new(),
         }
+    }
+
+    /// Returns the shard of a range.
+    #[inline]
+    pub(crate) fn shard(&self, range: u16) -> Result<&Shard, ShardMoved> {
+        self.shards.get(range).ok_or(ShardMoved)
+    }
+
+    /// Returns the shard of a range for changes, with the global state that its methods take.
+    #[inline]
+    pub(crate) fn shard_mut(&mut self, range: u16) -> Result<(&mut Shard, &mut Global), ShardMoved> {
+        Ok((self.shards.get_mut(range).ok_or(ShardMoved)?, &mut self.global))
+    }
+
+    /// Returns the store of a range.
+    #[inline]
+    pub(crate) fn store_mut(&mut self, range: u16) -> Result<&mut Store, ShardMoved> {
+        Ok(&mut self.shard_mut(range)?.0.site.store)
     }
 
     /// Returns the time of the first shard, in milliseconds since 1970.
@@ -169,13 +190,6 @@ impl Server {
             "Unable to update TLS configuration. Check server logs."
         })?;
         Ok(())
-    }
-
-    /// Returns a line of `CLIENT LIST`.
-    pub(crate) fn describe_client(&self, client: &Client) -> String {
-        let tracking = self.global.tracking.mode(client.id);
-        let flags = tracking.map(TrackingMode::flags).unwrap_or_default();
-        client.describe(self.now(), &flags, redirect(tracking))
     }
 
     /// Logs a bug that a client's command has run into.

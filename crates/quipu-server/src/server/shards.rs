@@ -34,23 +34,14 @@ impl Shards {
     /// Returns the shard of a range, unless another server holds that.
     #[inline]
     pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
-        self.iter().find(|shard| shard.range() == range)
+        let has_range = |shard: &&Shard| shard.range() == range;
+        Some(&self.first).filter(has_range).or_else(|| self.rest.iter().find(has_range))
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
-        self.iter_mut().find(|shard| shard.range() == range)
-    }
-
-    /// Returns the shard of a range, or the first one if the range has moved away.
-    #[inline]
-    pub(crate) fn get_or_first(&self, range: u16) -> &Shard {
-        self.rest.iter().find(|shard| shard.range() == range).unwrap_or(&self.first)
-    }
-
-    #[inline]
-    pub(crate) fn get_or_first_mut(&mut self, range: u16) -> &mut Shard {
-        self.rest.iter_mut().find(|shard| shard.range() == range).unwrap_or(&mut self.first)
+        let has_range = |shard: &&mut Shard| shard.range() == range;
+        Some(&mut self.first).filter(has_range).or_else(|| self.rest.iter_mut().find(has_range))
     }
 
     pub(crate) fn holds(&self, range: u16) -> bool {

@@ -7,27 +7,28 @@ use quipu_site::Site;
 use quipu_store::CommandSpec;
 
 use super::Server;
-use crate::acl::{Denial, Occasion, User, denial_error, file, store_user};
+use crate::acl::{Acl, Denial, Occasion, User, denial_error, file, store_user};
 use crate::registry::client::Client;
+use crate::shard::global::Global;
 
 /// The first format in which `FLUSHALL` leaves the reserved key.
 const FORMAT: u8 = 5;
 
-impl Server {
-    /// Returns the error if the client's user may not run a command, and notes it in `ACL LOG`.
-    #[inline]
-    pub(crate) fn deny(
-        &mut self,
-        client: &Client,
-        command: &CommandSpec,
-        args: &[&[u8]],
-        occasion: Occasion,
-    ) -> Option<String> {
-        if self.acl.is_on() { self.check_user(client, command, args, occasion) } else { None }
+/// The check of a client's permissions. It notes each denial in `ACL LOG`.
+pub(crate) struct AclCheck<'a> {
+    acl: &'a mut Acl,
+    global: &'a Global,
+    now: u64,
+}
+
+impl<'a> AclCheck<'a> {
+    pub(crate) const fn new(acl: &'a mut Acl, global: &'a Global, now: u64) -> Self {
+        Self { acl, global, now }
     }
 
+    /// Returns the error if the client's user may not run a command.
     #[cold]
-    fn check_user(
+    pub(crate) fn deny(
         &mut self,
         client: &Client,
         command: &CommandSpec,
@@ -53,7 +54,7 @@ impl Server {
         Some(denial_error(occasion, denial, name))
     }
 
-    /// Notes in `ACL LOG` that a user was not allowed to do something. `kind` is the reason and the context.
+    /// Notes that a user was not allowed to do something. `kind` is the reason and the context.
     pub(crate) fn note_denial(
         &mut self,
         client: &Client,
@@ -61,8 +62,27 @@ impl Server {
         kind: [&'static str; 2],
         object: &[u8],
     ) {
-        let info = self.describe_client(client);
-        self.acl.log.note(user, kind, object, &info, self.now());
+        let info = self.global.describe_client(client, self.now);
+        self.acl.log.note(user, kind, object, &info, self.now);
+    }
+}
+
+impl Server {
+    /// Returns the error if the client's user may not run a command, and notes it in `ACL LOG`.
+    #[inline]
+    pub(crate) fn deny(
+        &mut self,
+        client: &Client,
+        command: &CommandSpec,
+        args: &[&[u8]],
+        occasion: Occasion,
+    ) -> Option<String> {
+        if self.acl.is_on() { self.acl_check().deny(client, command, args, occasion) } else { None }
+    }
+
+    pub(crate) fn acl_check(&mut self) -> AclCheck<'_> {
+        let now = self.now();
+        AclCheck::new(&mut self.acl, &self.global, now)
     }
 
     /// Changes the users of a range, or removes those without rules, at all sites. Fails with the error reply.
@@ -110,7 +130,8 @@ impl Server {
         let (text, _) = file::read(self.acl.catalog(), &path)?;
         let is_done =
             |site: &Site| site.is_loading() || site.only_reads() || file::is_known(&site.store, &text);
-        if is_done(&self.shards.get_or_first(range).site) { Ok(()) } else { self.load_users(range, &path) }
+        let is_needed = self.shards.get(range).is_some_and(|shard| !is_done(&shard.site));
+        if is_needed { self.load_users(range, &path) } else { Ok(()) }
     }
 
     /// Replaces all users of a range by those of an ACL file.

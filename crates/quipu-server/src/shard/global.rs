@@ -16,8 +16,9 @@ use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::Congestion;
 use crate::pubsub::feed::Relay;
 use crate::pubsub::keyspace_events::{Events, Notifier};
-use crate::pubsub::tracking::Tracking;
+use crate::pubsub::tracking::{Tracking, TrackingMode, redirect};
 use crate::registry::Clients;
+use crate::registry::client::Client;
 use crate::registry::pause::Pause;
 
 /// The parts of a server that any shard may use.
@@ -60,6 +61,13 @@ impl Global {
     #[inline]
     pub(crate) const fn has_script(&self) -> bool {
         self.script.is_some()
+    }
+
+    /// Returns a line of `CLIENT LIST`.
+    pub(crate) fn describe_client(&self, client: &Client, now: u64) -> String {
+        let tracking = self.tracking.mode(client.id);
+        let flags = tracking.map(TrackingMode::flags).unwrap_or_default();
+        client.describe(now, &flags, redirect(tracking))
     }
 
     /// Returns the measures for the budgets of scripts.

@@ -6,7 +6,6 @@ use quipu_store::category;
 
 use super::{OK, Response, Result, catalog, find, integer, is, map, text, wrong_subcommand};
 use crate::acl::{DEFAULT, Denial, User};
-use crate::client::pipeline::Stop;
 use crate::client::session::Session;
 use crate::logging::Level;
 use crate::net::resp::hex;
@@ -18,7 +17,7 @@ const MAX_BITS: usize = 4096;
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
 
 pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(session.client.user().clone().into())
+    Ok(session.client().user().clone().into())
 }
 
 pub(super) fn cat(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
@@ -64,7 +63,7 @@ pub(super) fn getuser(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
         .and([("selectors", Response::array(selectors.map(Response::map)))]))
 }
 
-pub(super) fn setuser(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn setuser(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let args: Option<Vec<&str>> = args.iter().map(|arg| std::str::from_utf8(arg).ok()).collect();
     let Some([name, rules @ ..]) = args.as_deref() else {
         return Err("ERR names and rules of users must be valid UTF-8".into());
@@ -74,23 +73,25 @@ pub(super) fn setuser(server: &mut Server, session: &mut Session, args: &[&[u8]]
     }
     let mut user = server.acl.users().get(name).cloned().unwrap_or_else(|| User::new(catalog()));
     user.apply_all(rules).map_err(|error| format!("ERR {error}"))?;
-    server.store_users(session.range(), &[(name, Some(&user))])?;
-    session.note_write(server);
+    server.store_users(range, &[(name, Some(&user))])?;
+    let (shard, global) = server.shard_mut(range)?;
+    session.note_write(shard, global);
     OK
 }
 
 /// Replies with the number of removed users.
-pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
+pub(super) fn deluser(server: &mut Server, session: &mut Session, range: u16, names: &[&[u8]]) -> Result {
     let names: Vec<String> = names.iter().map(|name| text(name)).collect();
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
     let before = Arc::clone(server.acl.users());
     // Another range can still have a user that is unknown here.
-    server.store_users(session.range(), &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>())?;
-    session.note_write(server);
-    if server.acl.users().get(&session.client.user()).is_none() {
-        session.stop = Some(Stop::Close);
+    server.store_users(range, &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>())?;
+    let (shard, global) = server.shard_mut(range)?;
+    session.note_write(shard, global);
+    if server.acl.users().get(&session.client().user()).is_none() {
+        session.quit();
     }
     Ok(names.iter().filter(|name| before.get(name).is_some()).count().into())
 }
@@ -105,7 +106,7 @@ pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) ->
         [max] => usize::try_from(integer(max)?).unwrap_or(0),
         _ => return Err(wrong_subcommand("ACL", "LOG")),
     };
-    server.acl.log.show(max, server.now(), &mut session.out);
+    server.acl.log.show(max, server.now(), session.out());
     Ok(Response::Written)
 }
 
@@ -127,21 +128,23 @@ pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Re
 }
 
 /// Replaces the users of all sites by those of the file.
-pub(super) fn load(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    server.load_users(session.range(), &path).map_err(|error| {
+    server.load_users(range, &path).map_err(|error| {
         format!("ERR {error}WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
     })?;
-    session.note_write(server);
+    let (shard, global) = server.shard_mut(range)?;
+    session.note_write(shard, global);
     OK
 }
 
-pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    if let Err(error) = server.save_users(session.range(), &path) {
+    if let Err(error) = server.save_users(range, &path) {
         server.global.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
         return Err("ERR There was an error trying to save the ACLs. Please check the server logs for more information".into());
     }
-    session.note_write(server);
+    let (shard, global) = server.shard_mut(range)?;
+    session.note_write(shard, global);
     OK
 }

@@ -1,7 +1,6 @@
 //! `CLIENT`: information about connections, and settings of the client's own connection.
 
 use super::{OK, Response, Result, SYNTAX, integer, is, text, timeout, wrong_subcommand};
-use crate::client::pipeline::Stop;
 use crate::client::session::{ReplyMode, Session};
 use crate::registry::client::{Block, Client};
 use crate::server::Server;
@@ -21,23 +20,23 @@ pub(super) fn checked_name(what: &str, name: &[u8]) -> Result<Vec<u8>> {
 }
 
 pub(super) fn id(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(session.client.id.into())
+    Ok(session.client().id.into())
 }
 
 pub(super) fn getname(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let name = session.client.profile.name.borrow();
+    let name = session.client().profile.name.borrow();
     Ok(if name.is_empty() { Response::Null } else { name.clone().into() })
 }
 
 pub(super) fn setname(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client.profile.name.replace(checked_name("Client names", args[0])?);
+    session.client().profile.name.replace(checked_name("Client names", args[0])?);
     OK
 }
 
 pub(super) fn setinfo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let field = match args[0] {
-        option if is(option, "lib-name") => &session.client.profile.library,
-        option if is(option, "lib-ver") => &session.client.profile.library_version,
+        option if is(option, "lib-name") => &session.client().profile.library,
+        option if is(option, "lib-ver") => &session.client().profile.library_version,
         option => return Err(format!("ERR Unrecognized option '{}'", text(option)).into()),
     };
     field.replace(text(&checked_name(&text(args[0]), args[1])?));
@@ -45,12 +44,12 @@ pub(super) fn setinfo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> 
 }
 
 pub(super) fn no_evict(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client.buffers.set_protected(switch(args[0])?);
+    session.client().buffers.set_protected(switch(args[0])?);
     OK
 }
 
 pub(super) fn no_touch(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client.profile.is_no_touch.set(switch(args[0])?);
+    session.client().profile.is_no_touch.set(switch(args[0])?);
     OK
 }
 
@@ -95,17 +94,18 @@ pub(super) fn unblock(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
 }
 
 pub(super) fn reply(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.reply_mode = match args[0] {
+    let mode = match args[0] {
         arg if is(arg, "on") => ReplyMode::On,
-        arg if is(arg, "off") || is(arg, "skip") && session.reply_mode == ReplyMode::Off => ReplyMode::Off,
+        arg if is(arg, "off") => ReplyMode::Off,
         arg if is(arg, "skip") => ReplyMode::SkipNext,
         _ => return Err(SYNTAX.into()),
     };
-    if session.reply_mode == ReplyMode::On { OK } else { Ok(Response::Written) }
+    session.set_reply_mode(mode);
+    if mode == ReplyMode::On { OK } else { Ok(Response::Written) }
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::Text(server.describe_client(&session.client)))
+    Ok(Response::Text(server.global.describe_client(session.client(), server.now())))
 }
 
 pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
@@ -120,20 +120,20 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
         _ => return Err(SYNTAX.into()),
     }
     let clients = server.global.clients.iter().filter(|client| filter.matches(client));
-    Ok(Response::Text(clients.map(|client| server.describe_client(client)).collect()))
+    Ok(Response::Text(clients.map(|client| server.global.describe_client(client, server.now())).collect()))
 }
 
 /// Replies with the number of disconnected clients, or with `OK` if the only argument is an address.
 pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let filter = match args {
         [address] => ClientFilter { address: Some(text(address)), ..ClientFilter::default() },
-        _ => ClientFilter::parse(server, args, session.client.id)?,
+        _ => ClientFilter::parse(server, args, session.client().id)?,
     };
     let clients = &mut server.global.clients;
     let ids: Vec<u64> =
         clients.iter().filter(|client| filter.matches(client)).map(|client| client.id).collect();
     for id in &ids {
-        if *id == session.client.id { session.stop = Some(Stop::Close) } else { _ = clients.kill(*id) }
+        if *id == session.client().id { session.quit() } else { _ = clients.kill(*id) }
     }
     match (args, ids.len()) {
         ([_], 0) => Err("ERR No such client".into()),

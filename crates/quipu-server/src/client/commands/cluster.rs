@@ -17,7 +17,7 @@ pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
 
 /// Returns the ranges with their servers.
 fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
-    Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.nodes(&session.client))
+    Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.nodes(session.client()))
 }
 
 /// Returns the first and the last slot of a range.

@@ -30,9 +30,9 @@ pub(super) fn count(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
 /// Writes one command after the other, so that the output limit applies if names are repeated.
 pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
     let specs = chosen(names);
-    session.out.array(specs.len());
+    session.out().array(specs.len());
     for spec in specs {
-        spec.filter(|_| !session.out.is_full()).map_or(Response::Null, describe).write(&mut session.out);
+        spec.filter(|_| !session.out().is_full()).map_or(Response::Null, describe).write(session.out());
     }
     Ok(Response::Written)
 }

@@ -64,11 +64,11 @@ pub(crate) fn set_all(
     Ok(())
 }
 
-pub(super) fn resetstat(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     server.global.counters = Counters::default();
     server.command_stats.reset();
     server.global.clients.reset_counts();
-    session.store(server).forget_lookups();
+    server.store_mut(range)?.forget_lookups();
     OK
 }
 

@@ -5,7 +5,6 @@ use quipu_store::Output;
 use super::client::checked_name;
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::acl::DEFAULT;
-use crate::client::pipeline::Stop;
 use crate::client::session::Session;
 use crate::server::Server;
 use crate::status::info;
@@ -22,20 +21,19 @@ pub(super) fn ping(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
 
 pub(super) fn echo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     // The argument can be too large to copy.
-    session.out.bulk(args[0]);
+    session.out().bulk(args[0]);
     Ok(Response::Written)
 }
 
-pub(super) fn select(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn select(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let database = usize::try_from(integer(args[0])?).unwrap_or(usize::MAX);
-    session.store(server).database(database)?;
-    session.database = database;
-    session.show_state();
+    server.store_mut(range)?.database(database)?;
+    session.select(database);
     OK
 }
 
-pub(super) fn time(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let now = session.store(server).now();
+pub(super) fn time(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let now = server.store_mut(range)?.now();
     Ok(array![(now / 1000).to_string(), (now % 1000 * 1000).to_string()])
 }
 
@@ -51,17 +49,17 @@ pub(super) fn bgrewriteaof(server: &mut Server, _: &mut Session, _: &[&[u8]]) ->
 
 /// Lets reading commands run at this site, even if their keys have a home.
 pub(super) fn readonly(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.reads_here = true;
+    session.set_reads_here(true);
     OK
 }
 
 pub(super) fn readwrite(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.reads_here = false;
+    session.set_reads_here(false);
     OK
 }
 
 pub(super) fn quit(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.stop = Some(Stop::Close);
+    session.quit();
     OK
 }
 
@@ -72,7 +70,7 @@ pub(super) fn shutdown(server: &mut Server, session: &mut Session, options: &[&[
         [option] if is(option, "abort") => Err("ERR No shutdown in progress.".into()),
         _ if options.iter().all(is_known) => {
             server.stop.notify_one();
-            session.stop = Some(Stop::Close);
+            session.quit();
             Ok(Response::Written)
         }
         _ => Err(SYNTAX.into()),
@@ -96,18 +94,17 @@ pub(super) fn auth(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
 /// Makes the client act as a user. `command` is named in the ACL log if the password is wrong.
 fn log_in(server: &mut Server, session: &mut Session, user: &[u8], password: &[u8], command: &str) -> Result {
     if server.acl.users().accept(user, password) {
-        session.client.profile.user.replace(text(user));
-        session.is_authorized = true;
+        session.log_in(text(user));
         return OK;
     }
-    let context = if session.transaction.is_open() { "multi" } else { "toplevel" };
-    server.note_denial(&session.client, &text(user), ["auth", context], command.as_bytes());
+    let context = if session.transaction().is_open() { "multi" } else { "toplevel" };
+    server.acl_check().note_denial(session.client(), &text(user), ["auth", context], command.as_bytes());
     Err("WRONGPASS invalid username-password pair or user is disabled.".into())
 }
 
 pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let is_resp3 = match args.first().map(|version| integer(version)) {
-        None => session.out.is_resp3,
+        None => session.out().is_resp3,
         Some(Ok(version @ (2 | 3))) => version == 3,
         Some(Ok(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(Err(_)) => return Err("ERR Protocol version is not an integer or out of range".into()),
@@ -126,14 +123,14 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             _ => return Err(format!("ERR Syntax error in HELLO option '{}'", text(option)).into()),
         };
     }
-    if !session.is_authorized {
+    if !session.is_authorized() {
         return Err("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time".into());
     }
     if let Some(name) = name {
-        session.client.profile.name.replace(name);
+        session.client().profile.name.replace(name);
     }
-    session.out.is_resp3 = is_resp3;
-    session.show_state();
-    info::hello(server, &mut session.out, session.client.id);
+    session.set_protocol(is_resp3);
+    let id = session.client().id;
+    info::hello(server, session.out(), id);
     Ok(Response::Written)
 }

@@ -14,9 +14,9 @@ const EXPIRY: usize = 20;
 /// Minimum memory about which `DOCTOR` says something.
 const SMALL: u64 = 5 << 20;
 
-pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
-    let store = &session.shard(server).site.store;
+    let store = &server.shard(range)?.site.store;
     let keys = store.len() as u64;
     let net = memory.used.saturating_sub(memory.startup);
     let share = |part: u64, whole: u64| Response::Double(part as f64 * 100.0 / whole.max(1) as f64);
@@ -48,9 +48,9 @@ pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> 
 }
 
 /// Explains what takes more memory than it should.
-pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
-    let site = &session.shard(server).site;
+    let site = &server.shard(range)?.site;
     let store = &site.store;
     let clients = server.global.clients.len().max(1) as u64;
     let limit = server.global.config.max_memory;

@@ -12,50 +12,52 @@ use crate::migration::follow::{Stage, Target};
 use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
 use crate::server::Server;
+use crate::shard::Shard;
 
-fn request_save(server: &mut Server, session: &Session) -> u64 {
-    let (shard, _) = session.shard_mut(server);
+fn request_save(shard: &mut Shard) -> u64 {
     shard.saves.request(&mut shard.site.store)
 }
 
 /// Replies when `dump.rdb` is complete. Other clients are served meanwhile.
-pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let number = request_save(server, session);
-    session.wait(server, WaitFor::Saved(number), 0);
+pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let (shard, global) = server.shard_mut(range)?;
+    let number = request_save(shard);
+    session.wait(shard, global, WaitFor::Saved(number), 0);
     Ok(Response::Written)
 }
 
-pub(super) fn bgsave(server: &mut Server, session: &mut Session, options: &[&[u8]]) -> Result {
+pub(super) fn bgsave(server: &mut Server, _: &mut Session, range: u16, options: &[&[u8]]) -> Result {
     let status = match options {
-        [] if session.shard(server).saves.is_running() => {
+        [] if server.shard(range)?.saves.is_running() => {
             return Err("ERR Background save already in progress".into());
         }
         [] => "Background saving started",
         [option] if is(option, "schedule") => "Background saving scheduled",
         _ => return Err(SYNTAX.into()),
     };
-    request_save(server, session);
+    request_save(server.shard_mut(range)?.0);
     Ok(Response::status(status))
 }
 
-pub(super) fn lastsave(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(session.shard(server).saves.last().into())
+pub(super) fn lastsave(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    Ok(server.shard(range)?.saves.last().into())
 }
 
 /// Sends the content as an RDB file, for `redis-cli --rdb`.
-pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    if session.is_replica {
+pub(super) fn sync(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    if session.is_replica() {
         // It would copy the content again and again, because no changes follow.
         return Err("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into());
     }
-    let number = request_save(server, session);
-    session.wait(server, WaitFor::Sent(number), 0);
+    let (shard, global) = server.shard_mut(range)?;
+    let number = request_save(shard);
+    session.wait(shard, global, WaitFor::Sent(number), 0);
     Ok(Response::Written)
 }
 
 /// Fails, because only `SYNC` is supported. Replicas then try that.
 pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.is_replica = true;
+    session.note_replica();
     Err("ERR this server has no replicas".into())
 }
 
@@ -73,15 +75,15 @@ pub(super) fn replconf(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     OK
 }
 
-pub(super) fn replicaof(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let shard = server.shards.first();
     let following = server.global.migration.following();
     if is(args[0], "no") && is(args[1], "one") {
         if let Some(Following { progress, source, .. }) = following {
             Arc::clone(progress).leave(source.clone());
-            session.wait(server, WaitFor::Independent(Arc::clone(progress)), 0);
+            session.wait(server.shard(range)?, &server.global, WaitFor::Independent(Arc::clone(progress)), 0);
         } else {
-            session.out.status(&take_interruption(shard.directory(), &shard.logger));
+            session.out().status(&take_interruption(shard.directory(), &shard.logger));
         }
         return Ok(Response::Written);
     }
@@ -111,8 +113,8 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, args: &[&[u8
 }
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
-pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let shard = session.shard(server);
+pub(super) fn role(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let shard = server.shard(range)?;
     let ((host, port), state, offset) = match server.global.migration.following() {
         _ if shard.site.only_reads() => {
             let state = if shard.site.known_to_shared_log().is_some() { "connected" } else { "connect" };

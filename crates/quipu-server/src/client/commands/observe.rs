@@ -53,7 +53,7 @@ pub(super) fn slowlog_get(server: &mut Server, session: &mut Session, args: &[&[
     let Ok(wanted @ -1..) = args.first().map_or(Ok(10), |wanted| integer(wanted)) else {
         return Err("ERR count should be greater than or equal to -1".into());
     };
-    server.slow.show(usize::try_from(wanted).unwrap_or(usize::MAX), &mut session.out);
+    server.slow.show(usize::try_from(wanted).unwrap_or(usize::MAX), session.out());
     Ok(Response::Written)
 }
 
@@ -68,9 +68,9 @@ pub(super) fn slowlog_reset(server: &mut Server, _: &mut Session, _: &[&[u8]]) -
 
 /// Sends every command to the client from now on.
 pub(super) fn monitor(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    if session.transaction.is_running() {
+    if session.transaction().is_running() {
         return Err("ERR MONITOR isn't allowed for DENY BLOCKING client".into());
     }
-    server.monitors.add(&session.client);
+    server.monitors.add(session.client());
     OK
 }

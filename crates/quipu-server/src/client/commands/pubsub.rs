@@ -1,7 +1,5 @@
 //! `SUBSCRIBE`, `PUBLISH` and related commands.
 
-use quipu_store::Output;
-
 use super::{Response, Result, SYNTAX, wrong_subcommand};
 use crate::client::session::Session;
 use crate::net::signal::Signal;
@@ -10,52 +8,30 @@ use crate::server::Server;
 pub(super) fn subscribe<const IS_PATTERN: bool>(
     server: &mut Server,
     session: &mut Session,
+    range: u16,
     names: &[&[u8]],
 ) -> Result {
-    let (shard, global) = session.shard_mut(server);
+    let (shard, global) = server.shard_mut(range)?;
     for name in names {
-        if session.subscriptions.add(&mut global.channels, IS_PATTERN, name, &session.client) {
-            shard.note_subscribers(&global.channels, IS_PATTERN, name, true);
-        }
-        confirm(session, if IS_PATTERN { "psubscribe" } else { "subscribe" }, Some(name));
+        session.subscribe(shard, global, IS_PATTERN, name);
     }
-    session.show_state();
     Ok(Response::Written)
 }
 
 pub(super) fn unsubscribe<const IS_PATTERN: bool>(
     server: &mut Server,
     session: &mut Session,
+    range: u16,
     names: &[&[u8]],
 ) -> Result {
-    let kind = if IS_PATTERN { "punsubscribe" } else { "unsubscribe" };
-    let names = match names {
-        [] => session.subscriptions.list(IS_PATTERN),
-        _ => names.iter().map(|name| name.to_vec()).collect(),
-    };
-    if names.is_empty() {
-        confirm(session, kind, None);
-    }
-    for name in names {
-        session.unsubscribe(server, IS_PATTERN, &name);
-        confirm(session, kind, Some(&name));
-    }
-    session.show_state();
+    let (shard, global) = server.shard_mut(range)?;
+    session.unsubscribe(shard, global, IS_PATTERN, names);
     Ok(Response::Written)
 }
 
-fn confirm(session: &mut Session, kind: &str, name: Option<&[u8]>) {
-    let (names, patterns) = session.subscriptions.counts();
-    session.has_messages = true;
-    session.out.push(3);
-    session.out.bulk(kind.as_bytes());
-    name.map_or(Response::Null, Response::from).write(&mut session.out);
-    Response::from(names + patterns).write(&mut session.out);
-}
-
 /// Replies with the number of receivers at all linked sites.
-pub(super) fn publish(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let (shard, global) = session.shard_mut(server);
+pub(super) fn publish(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+    let (shard, global) = server.shard_mut(range)?;
     Ok(shard.publish(global, args[0], args[1]).into())
 }
 
@@ -80,8 +56,9 @@ pub(super) fn channels(server: &mut Server, _: &mut Session, patterns: &[&[u8]])
     Ok(Response::array(names.filter(|name| patterns.iter().all(|pattern| quipu_store::fits(pattern, name)))))
 }
 
-pub(super) fn numsub(server: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
-    let count = |name| session.shard(server).subscribers_of(&server.global.channels, name);
+pub(super) fn numsub(server: &mut Server, _: &mut Session, range: u16, names: &[&[u8]]) -> Result {
+    let shard = server.shard(range)?;
+    let count = |name| shard.subscribers_of(&server.global.channels, name);
     Ok(Response::array(names.iter().flat_map(|name| [Response::from(*name), count(name).into()])))
 }
 

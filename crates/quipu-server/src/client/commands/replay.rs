@@ -7,6 +7,7 @@ use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key, translate}
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::Occasion;
+use crate::client::fan_out::returning_to;
 use crate::client::session::Session;
 use crate::migration::import::destination;
 use crate::migration::state::MAX_RELEASED;
@@ -20,10 +21,9 @@ const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
 ///
 /// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END` replies 1 if it must be
 /// called again.
-pub(super) fn replay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let here = session.range();
+pub(super) fn replay(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let database = text(args[0]).parse().ok();
-    let result = match (args, database) {
+    returning_to(server, session, range, |server, session| match (args, database) {
         ([arg], _) if is(arg, "begin") => {
             add_replayer(server, session);
             OK
@@ -34,9 +34,7 @@ pub(super) fn replay(server: &mut Server, session: &mut Session, args: &[&[u8]])
             first_error(split_by_key(call).iter().map(|call| route(server, session, database, call))).and(OK)
         }
         _ => Err(SYNTAX.into()),
-    };
-    session.move_to(server, here);
-    result
+    })
 }
 
 /// Evaluates all results, and returns the first error.
@@ -47,22 +45,24 @@ fn first_error(results: impl Iterator<Item = Result<()>>) -> Result<()> {
 /// Releases some TTLs, unless another client still replays. Returns true if there may be more.
 fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let Global { migration, clients, .. } = &mut server.global;
-    if migration.retain_replayers(&|id| id != session.client.id && clients.get(id).is_some()) {
+    if migration.retain_replayers(&|id| id != session.client().id && clients.get(id).is_some()) {
         return Ok(false);
     }
     let mut has_more = false;
     for range in server.shards.ranges() {
-        session.move_to(server, range);
-        session.shard(server).refusal(&server.global.config, true, false).map_or(Ok(()), Err)?;
-        has_more |= session.store(server).release_expiries(MAX_RELEASED);
-        session.note_write(server);
+        let (shard, global) = session.use_shard(server, range)?;
+        shard.refusal(&global.config, true, false).map_or(Ok(()), Err)?;
+        has_more |= shard.site.store.release_expiries(MAX_RELEASED);
+        session.note_write(shard, global);
     }
     Ok(has_more)
 }
 
 /// Runs a command in the shard of its keys. The keys of other servers are skipped: each server replays its own.
 fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
-    let Some(all) = server.global.config.range(0) else { return run(server, session, database, args) };
+    let Some(all) = server.global.config.range(0) else {
+        return run(server, session, server.shards.first().range(), database, args);
+    };
     let command = find(args);
     // The commands of newer servers begin with their key.
     let keys =
@@ -71,11 +71,7 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
     let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
         && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
-        if !server.shards.holds(range) {
-            return Ok(());
-        }
-        session.move_to(server, range);
-        run(server, session, database, args)
+        if server.shards.holds(range) { run(server, session, range, database, args) } else { Ok(()) }
     };
     let Some(&first) = ranges.first() else {
         return first_error(server.shards.ranges().into_iter().map(|range| run_in(server, range, args)));
@@ -90,26 +86,39 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
     if server.shards.holds(written) { Err(CROSS_SHARD.into()) } else { Ok(()) }
 }
 
-/// Runs a command in the session's shard. It is not forwarded to a home, because Redis has made the decision.
-fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
-    let store = session.store(server);
+/// Runs a command in a range. It is not forwarded to a home, because Redis has made the decision.
+fn run(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    database: usize,
+    args: &[&[u8]],
+) -> Result<()> {
+    let store = &mut session.use_shard(server, range)?.0.site.store;
     let Translation { calls, lacks } = translate(store, store.database(database)?, args);
-    let result = first_error(calls.iter().map(|call| run_call(server, session, database, call)));
-    session.finish_write(server);
+    let result = first_error(calls.iter().map(|call| run_call(server, session, range, database, call)));
+    let (shard, global) = server.shard_mut(range)?;
+    session.finish_write(shard, global);
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
-fn run_call(server: &mut Server, session: &Session, database: usize, call: &ReplayCall<'_>) -> Result<()> {
-    let database = session.store(server).database(database)?;
+fn run_call(
+    server: &mut Server,
+    session: &Session,
+    range: u16,
+    database: usize,
+    call: &ReplayCall<'_>,
+) -> Result<()> {
+    let database = server.store_mut(range)?.database(database)?;
     let args = call.args();
     let Some(command) = find(&args).filter(|command| command.is_store() && command.takes(args.len())) else {
-        return Ok(call.run(session.store(server), database)?);
+        return Ok(call.run(server.store_mut(range)?, database)?);
     };
     if command.is_script() || command.has_reserved_key(&args) {
         return Err("ERR a script or a reserved key cannot be replayed".into());
     }
-    server.deny(&session.client, command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
-    let (shard, global) = session.shard_mut(server);
+    server.deny(session.client(), command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
+    let (shard, global) = server.shard_mut(range)?;
     if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {
         shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
     }
@@ -117,7 +126,7 @@ fn run_call(server: &mut Server, session: &Session, database: usize, call: &Repl
 }
 
 fn add_replayer(server: &mut Server, session: &Session) {
-    if server.global.migration.add_replayer(session.client.id) {
+    if server.global.migration.add_replayer(session.client().id) {
         server.shards.stores_mut().for_each(|store| store.replay.begin());
     }
 }

@@ -6,20 +6,20 @@ use super::{OK, Response, Result, is, map};
 use crate::client::session::Session;
 use crate::server::Server;
 
-pub(super) fn load(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    Ok(Script::load(session.store(server), args[0])?[..].into())
+pub(super) fn load(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+    Ok(Script::load(server.store_mut(range)?, args[0])?[..].into())
 }
 
-pub(super) fn exists(server: &mut Server, session: &mut Session, hashes: &[&[u8]]) -> Result {
-    let scripts = &session.store(server).scripts;
+pub(super) fn exists(server: &mut Server, _: &mut Session, range: u16, hashes: &[&[u8]]) -> Result {
+    let scripts = &server.store_mut(range)?.scripts;
     Ok(Response::array(hashes.iter().map(|hash| scripts.text(hash).is_some())))
 }
 
-pub(super) fn flush(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn flush(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     if args.len() > 1 || args.iter().any(|mode| !is(mode, "async") && !is(mode, "sync")) {
         return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
     }
-    Script::forget_all(session.store(server));
+    Script::forget_all(server.store_mut(range)?);
     OK
 }
 
@@ -38,30 +38,37 @@ pub(super) fn debug(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
 }
 
 /// Runs a subcommand of `FUNCTION` that the store implements, at the home if it changes the libraries.
-pub(super) fn function(name: &str, server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn function(
+    name: &str,
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let call = [&[b"function", name.as_bytes()], args].concat();
     let change = super::find(&call).filter(|command| command.writes);
     if let Some(command) = change {
-        session.shard(server).refusal(&server.global.config, true, command.grows).map_or(Ok(()), Err)?;
-        if session.forward_without_keys(server, &call) {
+        server.shard(range)?.refusal(&server.global.config, true, command.grows).map_or(Ok(()), Err)?;
+        if session.forward_without_keys(server, range, &call)? {
             return Ok(Response::Written);
         }
     }
-    run_function_command(session.store(server), &call[1..], &mut session.out);
+    let (shard, global) = server.shard_mut(range)?;
+    run_function_command(&mut shard.site.store, &call[1..], session.out());
     if change.is_some() {
-        session.note_write(server);
+        session.note_write(shard, global);
     }
     Ok(Response::Written)
 }
 
 /// Shows the function that runs, and the numbers of libraries and functions.
-pub(super) fn function_stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let (libraries, functions) = session.store(server).libraries().counts();
-    session.out.map(2);
-    session.out.bulk(b"running_script");
-    if !server.global.script.show_function(&mut session.out) {
-        session.out.null();
+pub(super) fn function_stats(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let (libraries, functions) = server.store_mut(range)?.libraries().counts();
+    session.out().map(2);
+    session.out().bulk(b"running_script");
+    if !server.global.script.show_function(session.out()) {
+        session.out().null();
     }
-    session.out.bulk(b"engines");
+    session.out().bulk(b"engines");
     Ok(map!("LUA" => map!("libraries_count" => libraries, "functions_count" => functions)))
 }

@@ -1,7 +1,7 @@
 //! Commands about the sites of the cluster.
 
 use quipu_crdt::wire;
-use quipu_site::{Site, Wal};
+use quipu_site::Site;
 use quipu_store::{CommandSpec, Output, flag, move_home};
 
 use super::{Response, Result, array, integer, text, timeout};
@@ -17,10 +17,9 @@ const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and th
     stop this site and run `quipu home SITE --force` at another one";
 
 /// Lists the name, address and state of each site, for each shard.
-pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let lists = in_each_shard(server, session, |server, session| {
-        let shard = session.shard(server);
-        shard.refusal(&server.global.config, false, false).map_or(Ok(()), Err)?;
+pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let lists = in_each_shard(server, session, range, |shard, global| {
+        shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
         let describe = |(name, address): (String, String)| {
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
@@ -30,50 +29,48 @@ pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) -
             };
             array![name, SharedLog::direct(&address), state]
         };
-        Ok(shard.site.members().into_iter().map(describe).collect())
-    });
-    Ok(Response::array(lists.into_iter().collect::<Result<Vec<Vec<_>>>>()?.into_iter().flatten()))
+        Ok(shard.site.members().into_iter().map(describe).collect::<Vec<_>>())
+    })?;
+    Ok(Response::array(lists.into_iter().flatten()))
 }
 
 /// Removes a site from the members, so that the WAL is no longer kept for it. Replies with the number of shards that had it.
-pub(super) fn forget(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let counts = in_each_shard(server, session, |server, session| {
-        let (shard, global) = session.shard_mut(server);
+pub(super) fn forget(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+    let counts = in_each_shard(server, session, range, |shard, global| {
         shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
         let was_member = shard.site.forget(&text(args[0])).map_err(|error| format!("ERR {error}"))?;
         shard.request_commit();
         Ok(usize::from(was_member))
-    });
-    Ok(counts.into_iter().sum::<Result<usize>>()?.into())
+    })?;
+    Ok(counts.iter().sum::<usize>().into())
 }
 
 /// Waits for other sites to receive what this client wrote here, and replies with their number.
-pub(super) fn wait(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let (shard, global) = session.shard_mut(server);
+pub(super) fn wait(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+    let (shard, global) = server.shard_mut(range)?;
     if shard.site.only_reads() {
         return Err("ERR WAIT cannot be used with replica instances.".into());
     }
     let wanted = integer(args[0])?;
     let millis = timeout(args[1])?;
     shard.commit(global);
-    // A command that changed nothing has not made a frame.
-    let position = session.wrote.min(shard.wal.end());
-    session.wait(server, WaitFor::Sites { wanted, position }, millis);
+    let position = session.written(shard);
+    session.wait(shard, global, WaitFor::Sites { wanted, position }, millis);
     Ok(Response::Written)
 }
 
 /// Replies with a token for all changes that a client can have seen at this site, including its own.
-pub(super) fn token(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let (shard, global) = session.shard_mut(server);
+pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
     Ok(hex(&wire::encode(&shard.site.store.frontier())).into())
 }
 
 /// Waits until this site has all changes of a token.
-pub(super) fn read_after(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn read_after(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let version = bytes_of(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
-    session.wait(server, WaitFor::Version(version), timeout(args[1])?);
+    session.wait(server.shard(range)?, &server.global, WaitFor::Version(version), timeout(args[1])?);
     Ok(Response::Written)
 }
 
@@ -95,12 +92,12 @@ pub(crate) fn move_home_unlogged(
     args: &[&[u8]],
     error: &str,
 ) -> bool {
-    let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction.is_open();
+    let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
     if !is_move || !error.starts_with("MISCONF the write-ahead log") {
         return false;
     }
-    if let Some(denial) = server.deny(&session.client, command, args, Occasion::Sent) {
-        session.out.error(&denial);
+    if let Some(denial) = server.deny(session.client(), command, args, Occasion::Sent) {
+        session.out().error(&denial);
         return true;
     }
     let is_home = |site: &Site| {
@@ -122,8 +119,8 @@ pub(crate) fn move_home_unlogged(
     }
     match result {
         None => return false,
-        Some(Ok(())) => session.out.status("OK"),
-        Some(Err(error)) => session.out.error(&error),
+        Some(Ok(())) => session.out().status("OK"),
+        Some(Err(error)) => session.out().error(&error),
     }
     true
 }

@@ -13,11 +13,11 @@ const OTHER_SCOPE: &str =
 pub(super) fn tracking(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let options = TrackingOptions::parse(server, &args[1..])?;
     let mode = match args[0] {
-        arg if is(arg, "on") => Some(options.mode(server.global.tracking.mode(session.client.id))?),
+        arg if is(arg, "on") => Some(options.mode(server.global.tracking.mode(session.client().id))?),
         arg if is(arg, "off") => None,
         _ => return Err(SYNTAX.into()),
     };
-    server.set_tracking(&session.client, mode);
+    server.set_tracking(session.client(), mode);
     OK
 }
 
@@ -127,7 +127,7 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
 
 /// Says whether the client keeps what the next command reads.
 pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let mode = server.global.tracking.mode(session.client.id).ok_or(
+    let mode = server.global.tracking.mode(session.client().id).ok_or(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
     )?;
     let (scope, answer, option) = match args[0] {
@@ -141,17 +141,17 @@ pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]
         )
         .into());
     }
-    server.global.tracking.set_choice(session.client.id, true);
+    server.global.tracking.set_choice(session.client().id, true);
     OK
 }
 
 /// Replies with the client that receives the messages, with 0 if it is this one, or -1 without tracking.
 pub(super) fn getredir(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(redirect(server.global.tracking.mode(session.client.id)).into())
+    Ok(redirect(server.global.tracking.mode(session.client().id)).into())
 }
 
 pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let mode = server.global.tracking.mode(session.client.id);
+    let mode = server.global.tracking.mode(session.client().id);
     let mut flags = vec![if mode.is_some() { "on" } else { "off" }];
     let mut prefixes = Vec::new();
     if let Some(mode) = mode {

@@ -15,66 +15,55 @@ use crate::shard::execute::OUT_OF_MEMORY;
 const MAX_EXCESS: u64 = 128 << 20;
 
 pub(super) fn multi(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    if session.transaction.is_open() {
+    if session.transaction().is_open() {
         return Err("ERR MULTI calls can not be nested".into());
     }
-    session.transaction.open();
-    session.show_state();
+    session.open_transaction();
     OK
 }
 
 pub(super) fn discard(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    if !session.transaction.is_open() {
+    if !session.transaction().is_open() {
         return Err("ERR DISCARD without MULTI".into());
     }
-    session.transaction.end(&mut server.shards);
-    session.show_state();
+    session.end_transaction(&mut server.shards);
     OK
 }
 
-pub(super) fn watch(server: &mut Server, session: &mut Session, keys: &[&[u8]]) -> Result {
-    if session.transaction.is_open() {
+pub(super) fn watch(server: &mut Server, session: &mut Session, range: u16, keys: &[&[u8]]) -> Result {
+    if session.transaction().is_open() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
-    if session.transaction.watches_beside(session.range()) {
+    if session.transaction().watches_beside(range) {
         return Err(CROSS_SLOT.into());
     }
-    keys.iter().try_for_each(|key| watch_key(server, session, key))?;
-    session.show_state();
+    let (shard, _) = server.shard_mut(range)?;
+    keys.iter().try_for_each(|key| session.watch(shard, key))?;
     OK
-}
-
-fn watch_key(server: &mut Server, session: &mut Session, key: &[u8]) -> Result<()> {
-    let store = session.store(server);
-    let name = store.database(session.database)?.name_of(key).into_owned();
-    session.transaction.watch(session.range(), store, name);
-    Ok(())
 }
 
 pub(super) fn unwatch(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.transaction.unwatch(&mut server.shards);
-    session.show_state();
+    session.unwatch(&mut server.shards);
     OK
 }
 
-pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    if !session.transaction.is_open() {
+pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    if !session.transaction().is_open() {
         return Err("ERR EXEC without MULTI".into());
     }
-    let result = check_and_run(server, session);
-    let now = session.store(server).now();
-    server.monitors.show(now, session.database, &session.client.address, &[b"exec"], 1);
-    session.transaction.end(&mut server.shards);
-    let (shard, global) = session.shard_mut(server);
+    let result = check_and_run(server, session, range);
+    let now = server.store_mut(range)?.now();
+    server.monitors.show(now, session.database(), &session.client().address, &[b"exec"], 1);
+    session.end_transaction(&mut server.shards);
+    let (shard, global) = server.shard_mut(range)?;
     shard.serve_blocked(global);
-    session.show_state();
     result
 }
 
 /// Runs the queued commands, here or at their home, unless something prevents it.
-fn check_and_run(server: &mut Server, session: &mut Session) -> Result {
-    let queue = session.transaction.take_queue()?;
-    let shard = session.shard(server);
+fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
+    let queue = session.take_queue()?;
+    let shard = server.shard(range)?;
     let of_store = || queue.iter().map(|(command, _)| command).filter(|command| command.is_store());
     // A read replica has refused all commands that write, except scripts, which may only read.
     let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
@@ -83,17 +72,18 @@ fn check_and_run(server: &mut Server, session: &mut Session) -> Result {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
     let keys = queue.iter().flat_map(|(command, args)| command.keys_of(&borrowed(args)));
-    server.misplaced(&session.client, keys).map_or(Ok(()), Err)?;
-    if session.transaction.watches_beside(shard.range()) {
+    server.misplaced(session.client(), keys).map_or(Ok(()), Err)?;
+    if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
-    if session.transaction.has_changed_key(&shard.site.store) {
-        session.out.null_array();
-    } else if !session.forward_all(server, &queue) {
-        run_queue(server, session, queue, grows);
+    if session.transaction().has_changed_key(&shard.site.store) {
+        session.out().null_array();
+    } else if !session.forward_all(server, range, &queue)? {
+        run_queue(server, session, range, queue, grows)?;
         if writes {
             // After a spill, the last changes are in a later frame than their commands have noted.
-            session.note_write(server);
+            let (shard, global) = server.shard_mut(range)?;
+            session.note_write(shard, global);
         }
     }
     Ok(Response::Written)
@@ -105,42 +95,49 @@ fn borrowed(args: &[Vec<u8>]) -> Vec<&[u8]> {
 
 /// Runs a transaction. It is atomic: here because one thread serves all clients, and at other sites because all its changes are in
 /// one frame.
-fn run_queue(server: &mut Server, session: &mut Session, queue: Vec<Queued>, grows: bool) {
-    session.transaction.start(&mut server.shards);
+fn run_queue(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    queue: Vec<Queued>,
+    grows: bool,
+) -> Result<()> {
+    session.start_transaction(&mut server.shards);
     // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
-    let used = |server: &Server, session: &Session| session.shard(server).used_memory(&server.global);
+    let used = |server: &Server| server.shard(range).map_or(0, |shard| shard.used_memory(&server.global));
     let Config { max_memory, allocated, .. } = server.global.config;
     let ceiling = (grows && max_memory > 0 && allocated.is_some())
-        .then(|| used(server, session).max(max_memory).saturating_add(MAX_EXCESS));
-    let start = session.out.bytes.len();
-    session.out.array(queue.len());
+        .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
+    let start = session.out().bytes.len();
+    session.out().array(queue.len());
     for (command, args) in queue {
         let args = borrowed(&args);
-        let begin = session.out.bytes.len();
+        let begin = session.out().bytes.len();
         // A batch begins if its first command advances the position under its key.
         let begins_batch = command.begins_batch(&args[1..]);
         if begins_batch {
             // If the database is missing, the command fails too.
-            let _ = watch_key(server, session, args[1]);
+            let _ = session.watch(server.shard_mut(range)?.0, args[1]);
         }
-        if command.may_grow() && ceiling.is_some_and(|ceiling| used(server, session) > ceiling) {
-            session.out.error(OUT_OF_MEMORY);
-        } else if let Some(error) = server.deny(&session.client, command, &args, Occasion::Exec) {
-            session.out.error(&error);
+        if command.may_grow() && ceiling.is_some_and(|ceiling| used(server) > ceiling) {
+            session.out().error(OUT_OF_MEMORY);
+        } else if let Some(error) = server.deny(session.client(), command, &args, Occasion::Exec) {
+            session.out().error(&error);
         } else {
-            session.route(server, command, &args);
+            session.route(server, range, command, &args)?;
         }
-        let (shard, global) = session.shard_mut(server);
+        let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
-        if begins_batch && !session.transaction.has_changed_key(&shard.site.store) {
+        if begins_batch && !session.transaction().has_changed_key(&shard.site.store) {
             // The first command has failed, or the batch is counted already.
-            if session.out.error_at(begin).is_some() {
-                session.out.bytes.drain(start..begin);
+            if session.out().error_at(begin).is_some() {
+                session.out().bytes.drain(start..begin);
             } else {
-                session.out.bytes.truncate(start);
-                session.out.null_array();
+                session.out().bytes.truncate(start);
+                session.out().null_array();
             }
-            return;
+            break;
         }
     }
+    Ok(())
 }

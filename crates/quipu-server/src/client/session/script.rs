@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store};
 
-use super::commands;
-use super::pipeline::Stop;
-use super::session::Session;
-use crate::acl::Occasion;
+use super::Session;
+use crate::acl::{Acl, Occasion};
+use crate::client::commands;
+use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
+use crate::pubsub::monitor::Monitors;
 use crate::registry::client::Client;
 use crate::server::Server;
+use crate::server::handle::ShardMoved;
+use crate::server::users::AclCheck;
 use crate::shard::Shard;
 use crate::shard::global::Global;
 
@@ -29,46 +32,54 @@ thread_local! {
 
 /// Executes the commands of a script as those of its client.
 struct ScriptClient<'a> {
-    server: &'a mut Server,
+    shard: &'a mut Shard,
+    global: &'a mut Global,
+    acl: &'a mut Acl,
+    monitors: &'a mut Monitors,
     id: u64,
-    range: u16,
     database: usize,
 }
 
 impl ScriptClient<'_> {
-    fn shard(&mut self) -> (&mut Shard, &mut Global) {
-        (self.server.shards.get_or_first_mut(self.range), &mut self.server.global)
+    /// Runs a script for some milliseconds. Returns true if it has ended.
+    fn step(&mut self, script: &mut Script, out: &mut dyn Output) -> bool {
+        let is_done = script.run(self, out);
+        self.shard.invalidate(self.global, Some(self.id));
+        self.shard.sync_scripts(&self.global.config);
+        is_done
     }
 
     /// Returns the error if the client's user may not run a command.
     fn denial(&mut self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
-        if !self.server.acl.is_on() {
+        if !self.acl.is_on() {
             return None;
         }
-        match self.server.global.clients.get(self.id).cloned() {
-            Some(client) => self.server.deny(&client, command, args, Occasion::Script),
+        let now = self.store().now();
+        match self.global.clients.get(self.id) {
+            Some(client) => {
+                AclCheck::new(self.acl, self.global, now).deny(client, command, args, Occasion::Script)
+            }
             None => Some("ERR the client of this script was disconnected".to_owned()),
         }
     }
 
     fn show(&mut self, args: &[&[u8]]) {
         let now = self.store().now();
-        self.server.monitors.show(now, self.database, "lua", args, args.len());
+        self.monitors.show(now, self.database, "lua", args, args.len());
     }
 }
 
 impl Caller for ScriptClient<'_> {
     fn store(&mut self) -> &mut Store {
-        &mut self.shard().0.site.store
+        &mut self.shard.site.store
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
         if let Some(error) = self.denial(command, args) {
             return out.error(&error);
         }
-        let Self { id, range, database, .. } = *self;
-        let (shard, global) = self.shard();
-        if global.config.range(range).is_some_and(|range| !range.holds(command.keys_of(args))) {
+        let Self { shard, global, id, database, .. } = self;
+        if global.config.range(shard.range()).is_some_and(|range| !range.holds(command.keys_of(args))) {
             return out.error(IN_SCRIPT);
         }
         if let Some(error) = shard.refusal(
@@ -78,8 +89,8 @@ impl Caller for ScriptClient<'_> {
         ) {
             return out.error(&error);
         }
-        shard.track_reads(global, id, database, command, args);
-        let database = match shard.site.store.database(database) {
+        shard.track_reads(global, *id, *database, command, args);
+        let database = match shard.site.store.database(*database) {
             Ok(database) => database,
             Err(error) => return out.error(error),
         };
@@ -101,7 +112,7 @@ impl Caller for ScriptClient<'_> {
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
         let command = commands::find(args)?;
-        let Server { acl, global, .. } = &*self.server;
+        let Self { acl, global, .. } = self;
         let is_allowed = |client: &Rc<Client>| acl.users().allows(&client.user(), command, args);
         Some(!acl.is_on() || global.clients.get(self.id).is_some_and(is_allowed))
     }
@@ -111,11 +122,11 @@ impl Caller for ScriptClient<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.server.shards.get_or_first(self.range).site.refusal(true).is_some()
+        self.shard.site.refusal(true).is_some()
     }
 
     fn gauges(&self) -> Option<Gauges> {
-        Some(self.server.global.gauges())
+        Some(self.global.gauges())
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
@@ -123,8 +134,7 @@ impl Caller for ScriptClient<'_> {
         match (self.denial(command, args), args) {
             (Some(error), _) => out.error(&error),
             (None, [_, channel, payload]) if command.publishes() => {
-                let (shard, global) = self.shard();
-                out.integer(shard.publish(global, channel, payload));
+                out.integer(self.shard.publish(self.global, channel, payload));
                 self.show(args);
             }
             (None, _) => out.error("ERR This Redis command is not allowed from script"),
@@ -144,78 +154,84 @@ fn ends_turn(time: Duration) -> bool {
 
 impl Session {
     /// Executes a script, or its first part.
-    pub(super) fn run_script(&mut self, server: &mut Server, command: &CommandSpec, args: &[&[u8]]) {
-        self.show_to_monitors(server, command, args);
-        let (shard, global) = self.shard_mut(server);
+    pub(super) fn run_script(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        self.show_to_monitors(server, server.shard(range)?.site.store.now(), command, args);
+        let (shard, global) = server.shard_mut(range)?;
         if global.config.ranges.is_some() && Script::refuses_cluster(&shard.site.store, command, args[1]) {
-            return self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+            self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+            return Ok(());
         }
         if shard.site.may_forward()
             && let Some(place) = self.remote_place(shard, command, args)
         {
-            return self.forward(server, place, command, args);
+            return self.forward(server, range, place, command, args);
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
             shard.has_new_room(global);
         }
-
-        let mut script = match Script::begin(&mut shard.site.store, command, &args[1..]) {
-            Ok(script) => script,
-            Err(error) => return self.out.error(&error),
-        };
+        let script = Script::begin(&mut shard.site.store, command, &args[1..]);
+        let Ok(mut script) = script.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        let mut caller = self.caller(server, range)?;
         if self.transaction.is_running() {
-            script.run_at_once(&mut self.caller(server), &mut self.out);
-        } else if !self.step(server, &mut script) {
-            let (shard, global) = self.shard_mut(server);
+            script.run_at_once(&mut caller, &mut self.out);
+        } else if !caller.step(&mut script, &mut self.out) {
             if !script.has_written() {
                 // The replies of other clients need not wait for the script.
-                shard.commit(global);
+                caller.shard.commit(caller.global);
             }
-            global.script.begin(self.client.id, &script, args);
-            self.stop = Some(Stop::Script(Box::new(script)));
-            return;
+            caller.global.script.begin(self.client.id, &script, args);
+            self.stop = Some(Stop::Script(range, Box::new(script)));
+            return Ok(());
         } else if ends_turn(script.time()) {
             self.stop = Some(Stop::Yield);
         }
         if script.has_written() {
-            self.finish_write(server);
+            self.finish_write(caller.shard, caller.global);
         }
+        Ok(())
     }
 
-    /// Executes the next part of a script. Returns true if it has ended.
-    pub(super) fn continue_script(&mut self, server: &mut Server, script: &mut Script) -> bool {
+    /// Executes the next part of a script. Returns true if it has ended, and its reply is complete.
+    pub(in crate::client) fn continue_script(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        script: &mut Script,
+    ) -> bool {
         if server.global.script.is_killed() {
             script.stop("Script killed by user with SCRIPT KILL.", &mut self.out);
-        } else if !server.shards.holds(self.range()) {
+        } else if let Ok(mut caller) = self.caller(server, range) {
+            if !caller.step(script, &mut self.out) {
+                server.global.script.update(script);
+                return false;
+            }
+        } else {
             script.stop("The keys of the script have moved to another server.", &mut self.out);
-        } else if !self.step(server, script) {
-            server.global.script.update(script);
-            return false;
         }
-        self.check_shard(server);
         let time = server.global.script.end(self.client.id);
         server.global.tracking.set_choice(self.client.id, false);
-        if script.has_written() {
-            self.finish_write(server);
+        if let Ok((shard, global)) = server.shard_mut(range) {
+            if script.has_written() {
+                self.finish_write(shard, global);
+            }
+            if time >= Some(LONG) {
+                shard.excuse_silence(global);
+            }
         }
-        if time >= Some(LONG) {
-            let (shard, global) = self.shard_mut(server);
-            shard.excuse_silence(global);
-        }
+        self.end_late_reply();
         true
     }
 
-    /// Runs a script for some milliseconds. Returns true if it has ended.
-    fn step(&mut self, server: &mut Server, script: &mut Script) -> bool {
-        let is_done = script.run(&mut self.caller(server), &mut self.out);
-        let (shard, global) = self.shard_mut(server);
-        shard.invalidate(global, Some(self.client.id));
-        shard.sync_scripts(&global.config);
-        is_done
-    }
-
-    fn caller<'a>(&self, server: &'a mut Server) -> ScriptClient<'a> {
-        ScriptClient { server, id: self.client.id, range: self.range(), database: self.database }
+    fn caller<'a>(&self, server: &'a mut Server, range: u16) -> Result<ScriptClient<'a>, ShardMoved> {
+        let Server { shards, global, acl, monitors, .. } = server;
+        let shard = shards.get_mut(range).ok_or(ShardMoved)?;
+        Ok(ScriptClient { shard, global, acl, monitors, id: self.client.id, database: self.database })
     }
 }

@@ -4,12 +4,13 @@ use quipu_site::{Place, SEVERAL, Task};
 use quipu_store::{CommandSpec, Output, ScriptSource, Store, flag};
 use serde_bytes::ByteBuf;
 
-use super::pipeline::Stop;
-use super::session::Session;
-use super::transaction::Queued;
-use super::wait_for::WaitFor;
+use super::{HomeRequest, Session};
+use crate::client::pipeline::Stop;
+use crate::client::transaction::Queued;
+use crate::client::wait_for::{WaitFor, unreachable_home};
 use crate::clock::now;
 use crate::server::Server;
+use crate::server::handle::ShardMoved;
 use crate::shard::Shard;
 
 /// The stored names of watched keys, each with a digest of its value.
@@ -34,34 +35,45 @@ impl Session {
     pub(super) fn forward(
         &mut self,
         server: &mut Server,
+        range: u16,
         place: Place,
         command: &CommandSpec,
         args: &[&[u8]],
-    ) {
-        let args = portable(self.store(server), command, args);
-        self.ask(server, place, vec![args], None);
+    ) -> Result<(), ShardMoved> {
+        let args = portable(&server.shard(range)?.site.store, command, args);
+        self.ask(server, range, place, vec![args], None)
     }
 
     /// Passes a command without keys to the home of all keys. Returns false if it runs here.
-    pub(super) fn forward_without_keys(&mut self, server: &mut Server, args: &[&[u8]]) -> bool {
-        let shard = self.shard(server);
+    pub(in crate::client) fn forward_without_keys(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        args: &[&[u8]],
+    ) -> Result<bool, ShardMoved> {
+        let shard = server.shard(range)?;
         if shard.decides_about_all() {
-            return false;
+            return Ok(false);
         }
         if self.transaction.is_running() {
             self.out.error("ERR this command runs at the home: call it without MULTI");
         } else {
             let place = shard.site.place_of(b"", true, true);
-            self.ask(server, place, vec![to_owned(args)], None);
+            self.ask(server, range, place, vec![to_owned(args)], None)?;
         }
-        true
+        Ok(true)
     }
 
-    /// Passes a transaction to the home of its commands and of the watched keys. Returns false if it runs here.
-    pub(super) fn forward_all(&mut self, server: &mut Server, queue: &[Queued]) -> bool {
-        let (shard, global) = self.shard_mut(server);
+    /// Passes a transaction to the home of its commands and watched keys. Returns false if it runs here.
+    pub(in crate::client) fn forward_all(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        queue: &[Queued],
+    ) -> Result<bool, ShardMoved> {
+        let (shard, global) = server.shard_mut(range)?;
         if !shard.site.may_forward() {
-            return false;
+            return Ok(false);
         }
         let homes = self
             .transaction
@@ -84,22 +96,21 @@ impl Session {
             }
         }
         if shard.site.is_here(&place) {
-            return false;
+            return Ok(false);
         }
         if let (Some(name), Place::Home { site, .. }) = (local, &place) {
             let name = name.to_ascii_uppercase();
             self.out.error(&format!(
                 "EXECABORT {site} decides about these keys, and cannot run {name} for this site"
             ));
-            return true;
+            return Ok(true);
         }
         let watched = self
             .transaction
             .watched()
             .map(|name| (ByteBuf::from(name), shard.site.watch_digest(name)))
             .collect();
-        self.ask(server, place, commands, Some(watched));
-        true
+        self.ask(server, range, place, commands, Some(watched)).map(|()| true)
     }
 
     /// Returns the task with which the home of a key runs commands for this client.
@@ -120,25 +131,28 @@ impl Session {
     fn ask(
         &mut self,
         server: &mut Server,
+        range: u16,
         place: Place,
         commands: Vec<Vec<ByteBuf>>,
         watched: Option<Digests>,
-    ) {
-        let Place::Home { key, .. } = place else { return self.out.error(SEVERAL) };
+    ) -> Result<(), ShardMoved> {
+        let Place::Home { key, .. } = place else {
+            self.out.error(SEVERAL);
+            return Ok(());
+        };
         let task = self.task(server, key, commands, watched);
-        let (shard, _) = self.shard_mut(server);
-        if !shard.site.has_room_for(&task) {
-            return self.out.error(Task::NO_ROOM);
-        }
-        match shard.site.ask(task.clone(), now()) {
-            Ok(number) => {
-                self.request = Some((number, task));
-                self.stop = Some(Stop::Wait(WaitFor::Answer(number), 0));
+        let (shard, _) = server.shard_mut(range)?;
+        match shard.site.has_room_for(&task).then(|| shard.site.ask(task.clone(), now())) {
+            None => self.out.error(Task::NO_ROOM),
+            Some(Ok(number)) => {
+                self.request = Some(HomeRequest { range, number, task });
+                self.stop = Some(Stop::Wait(range, WaitFor::Answer(number), 0));
                 // The link sends the request.
                 shard.notify_progress();
             }
-            Err(home) => self.out.error(&unreachable_home(&home)),
+            Some(Err(home)) => self.out.error(&unreachable_home(&home)),
         }
+        Ok(())
     }
 }
 
@@ -163,11 +177,4 @@ fn portable(store: &Store, command: &CommandSpec, args: &[&[u8]]) -> Vec<ByteBuf
 
 pub(super) fn to_owned(args: &[&[u8]]) -> Vec<ByteBuf> {
     args.iter().map(|arg| ByteBuf::from(*arg)).collect()
-}
-
-/// Returns the error for a command whose home cannot be reached.
-pub(super) fn unreachable_home(home: &str) -> String {
-    format!(
-        "LOADING {home} decides about this key and cannot be reached: try again, or move the home with `quipu home`"
-    )
 }

@@ -1,0 +1,130 @@
+//! Clients that wait: for an element with `BLPOP` and its relatives, or for another condition.
+
+use std::fs::File;
+
+use quipu_site::{Outcome, Place, SEVERAL};
+use quipu_store::{CommandSpec, Database, Output, play};
+
+use super::forward::to_owned;
+use super::{HomeRequest, Session};
+use crate::client::commands;
+use crate::client::pipeline::Stop;
+use crate::client::wait_for::WaitFor;
+use crate::clock::now;
+use crate::registry::client::Block;
+use crate::server::Server;
+use crate::server::handle::ShardMoved;
+use crate::shard::Shard;
+
+impl Session {
+    /// Executes a command that can block, or lets the client wait until its home has an element for it.
+    pub(super) fn run_blocking(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        database: Database,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        let timeout = command.timeout(&args[1..]);
+        let Ok(millis) = timeout.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        if self.place(server.shard(range)?, command, args) == Place::Several {
+            self.out.error(SEVERAL);
+            return Ok(());
+        }
+        let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
+        let task = self.task(server, key.to_vec(), vec![to_owned(args)], None);
+        let (shard, global) = server.shard_mut(range)?;
+        if command.units(&args[1..]).is_none() {
+            command.sources(&args[1..]).for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
+        }
+        match shard.with_events(global, database, command, args, |site| site.wait(task.clone(), now())) {
+            Ok(reply) => {
+                play(&reply, &mut self.out);
+                if self.out.is_full() {
+                    shard.site.put_back(&task, &reply);
+                }
+                self.finish_write(shard, global);
+            }
+            Err(number) => {
+                shard.requests.block(number, &self.client, task.clone());
+                self.request = Some(HomeRequest { range, number, task });
+                self.stop = Some(Stop::Wait(range, WaitFor::Element(number), millis));
+                if shard.site.may_forward() || shard.site.has_buyers() {
+                    // A link sends the request.
+                    shard.notify_progress();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Replies after a wait in a range. Returns a file that must follow.
+    pub(in crate::client) fn answer(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        wait_for: &WaitFor,
+        block: Block,
+    ) -> Option<File> {
+        let start = self.out.bytes.len();
+        let is_unblocked =
+            |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
+        let file = if let Some(shard) = server.shards.get(range).filter(|shard| !is_unblocked(shard)) {
+            wait_for.answer(shard, &mut self.out)
+        } else {
+            // The key's range can have moved to another server.
+            let key = self.request.as_ref().map(|request| &request.task.key[..]);
+            let moved = server.misplaced(&self.client, key);
+            self.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
+            None
+        };
+        if let Some(error) = self.out.error_at(start) {
+            server.command_stats.note_error(error);
+            if let Some(command) = commands::named(self.client.command().as_bytes()) {
+                server.command_stats.fail(command);
+            }
+        }
+        self.end_request(server);
+        self.end_late_reply();
+        file
+    }
+
+    /// Ends the request after its reply was written. If that exceeds the client's output limit, its elements are put back.
+    fn end_request(&mut self, server: &mut Server) {
+        let Some(HomeRequest { range, number, .. }) = self.request else { return };
+        if !self.out.is_full()
+            && let Some(shard) = server.shards.get_mut(range)
+            && shard.requests.remove(number).is_some()
+        {
+            self.request = None;
+            self.dependencies.note_result(shard);
+        }
+        self.abandon(server);
+        if let Ok((shard, global)) = server.shard_mut(range) {
+            // The reply waits until the WAL has the result, and everything that the home knew.
+            self.note_write(shard, global);
+        }
+    }
+
+    /// Gives up a request whose client has gone, or waits no longer. Elements that the home has already taken for it are put back.
+    pub(super) fn abandon(&mut self, server: &mut Server) {
+        let Some(HomeRequest { range, number, task }) = self.request.take() else { return };
+        let Some(shard) = server.shards.get_mut(range) else { return };
+        match shard.requests.remove(number) {
+            Some(Outcome::Reply(reply)) => {
+                shard.site.put_back(&task, &reply);
+                shard.serve_blocked(&mut server.global);
+                shard.request_commit();
+            }
+            Some(_) => {}
+            None => {
+                shard.site.abandon(number);
+                if shard.site.may_forward() {
+                    // A link tells the home.
+                    shard.notify_progress();
+                }
+            }
+        }
+    }
+}

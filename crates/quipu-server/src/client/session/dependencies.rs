@@ -1,0 +1,83 @@
+//! The changes that must be durable before a client gets its replies.
+
+use std::rc::Rc;
+
+use quipu_site::Wal;
+
+use crate::config::Config;
+use crate::registry::outgoing::Outgoing;
+use crate::server::shards::Shards;
+use crate::shard::Shard;
+
+/// The shards that a client's commands have used since its replies were last handed over.
+pub(super) struct Dependencies {
+    /// The shard of the latest command. It is kept after a handover, for `WAIT` and `EXEC`.
+    latest: Dependency,
+    earlier: Vec<Dependency>,
+    /// The range and the end of its WAL when the latest result of a home arrived.
+    decided: Option<(u16, u64)>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Dependency {
+    range: u16,
+    /// The client's changes are before this position of the WAL.
+    written: u64,
+    needs_commit: bool,
+}
+
+impl Dependencies {
+    pub(super) fn new(range: u16) -> Self {
+        Self { latest: Dependency { range, ..Dependency::default() }, earlier: Vec::new(), decided: None }
+    }
+
+    /// Notes that a command uses the shard of a range. Returns true if the previous one used another.
+    #[inline]
+    pub(super) fn note_use(&mut self, range: u16) -> bool {
+        let is_other = range != self.latest.range;
+        if is_other {
+            let next = Dependency { range, ..Dependency::default() };
+            self.earlier.push(std::mem::replace(&mut self.latest, next));
+        }
+        is_other
+    }
+
+    /// Notes that the shard's next frame has changes of the client.
+    #[inline]
+    pub(super) fn note_write(&mut self, shard: &Shard) {
+        self.note_use(shard.range());
+        self.latest.written = shard.wal.end() + 1;
+        self.latest.needs_commit = true;
+    }
+
+    /// Notes that the shard's WAL has the result of a request to a home.
+    pub(super) fn note_result(&mut self, shard: &Shard) {
+        self.decided = Some((shard.range(), shard.wal.end()));
+    }
+
+    /// Requests the commits that the commands need, and lets each shard hold their replies until then.
+    pub(super) fn hold(&mut self, shards: &mut Shards, config: &Config, replies: Option<&Rc<Outgoing>>) {
+        for Dependency { range, written, needs_commit } in self.earlier.drain(..).chain([self.latest]) {
+            // A shard that has moved away has passed its changes on.
+            let Some(shard) = shards.get_mut(range) else { continue };
+            if needs_commit {
+                shard.request_commit();
+            }
+            if let Some(replies) = replies {
+                let decided = self.decided.take_if(|(of, _)| *of == range).map_or(0, |(_, end)| end);
+                shard.hold_replies(config, replies, written, decided);
+            }
+        }
+        self.latest.needs_commit = false;
+    }
+
+    pub(super) const fn latest_range(&self) -> u16 {
+        self.latest.range
+    }
+
+    /// Returns the position of a shard's WAL up to which other sites need it to have the client's changes.
+    pub(super) fn written(&self, shard: &Shard) -> u64 {
+        // A command that changed nothing has not made a frame.
+        if self.latest.range == shard.range() { self.latest.written.min(shard.wal.end()) } else { 0 }
+    }
+}

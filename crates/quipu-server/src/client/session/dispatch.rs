@@ -1,0 +1,246 @@
+//! The execution of one command.
+
+use quipu_store::{CommandSpec, Database, Output, flag};
+
+use super::Session;
+use crate::client::admission::{Admission, admit};
+use crate::client::commands::{self, sites};
+use crate::client::fan_out;
+use crate::client::pipeline::{OUTPUT, Stop};
+use crate::clock;
+use crate::registry::client::Client;
+use crate::server::Server;
+use crate::server::handle::ShardMoved;
+
+impl Session {
+    /// Executes a command and writes its reply. Fails if the pipeline must not go on with the next one.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(in crate::client) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<(), Stop> {
+        self.deliver_waiting();
+        let start = self.out.bytes.len();
+        if !args.is_empty()
+            && let Err(moved) = self.dispatch(server, args)
+        {
+            commands::respond(Err(moved.into()), &mut self.out);
+        }
+        let yields = match self.stop.take() {
+            None => false,
+            Some(Stop::Yield) => true,
+            // The reply follows later, or it is the last one.
+            Some(stop) => return Err(stop),
+        };
+        if let Some(error) = self.out.error_at(start) {
+            server.command_stats.note_error(error);
+        }
+        self.suppress_reply(start);
+        if yields {
+            return Err(Stop::Yield);
+        }
+        if !self.out.has_reached(OUTPUT) {
+            return Ok(());
+        }
+        if self.out.is_full() {
+            self.out.discard_from(start);
+        }
+        Err(Stop::Yield)
+    }
+
+    /// Chooses the shard of a command, and then refuses, delays, queues or runs it.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<(), ShardMoved> {
+        let range = fan_out::choose_range(server, self, args);
+        let (shard, global) = self.use_shard(server, range)?;
+        global.counters.commands += 1;
+        let Some(command) = self.find(args) else {
+            self.transaction.abort_at_exec();
+            // The store writes the error for unknown commands.
+            quipu_store::execute(&mut shard.site.store, Database::STORED, args, &mut self.out);
+            return Ok(());
+        };
+        match admit(server, self, range, command, args)? {
+            Admission::Wait => self.stop = Some(Stop::Retry(range)),
+            Admission::Throttle => self.stop = Some(Stop::Throttle),
+            Admission::Refuse(error) => {
+                if !sites::move_home_unlogged(server, self, command, args, &error) {
+                    self.refuse(server, command, &error);
+                }
+            }
+            Admission::Run if self.transaction.is_open() && !command.has(flag::NO_QUEUE) => {
+                match self.transaction.push(command, args) {
+                    Ok(()) => self.out.status("QUEUED"),
+                    Err(error) => self.refuse(server, command, error),
+                }
+                self.show_state();
+            }
+            Admission::Run => self.route(server, range, command, args)?,
+        }
+        Ok(())
+    }
+
+    /// Replies with an error, which also ends the transaction or makes it fail.
+    #[cold]
+    fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
+        server.command_stats.refuse(command);
+        if command.has(flag::RUNS_QUEUE) {
+            self.end_transaction(&mut server.shards);
+            let error = error.strip_prefix("ERR ").unwrap_or(error);
+            self.out.error(&format!("EXECABORT Transaction discarded because of: {error}"));
+        } else {
+            self.transaction.abort_at_exec();
+            self.out.error(error);
+        }
+    }
+
+    /// Runs an admitted command in the shards that it concerns.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(in crate::client) fn route(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        let is_done = server.shards.has_several() && fan_out::run(server, self, range, command, args)?;
+        if is_done { Ok(()) } else { self.run(server, range, command, args) }
+    }
+
+    /// Runs an admitted command in the shard of a range, and counts it.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(in crate::client) fn run(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        let start = self.out.bytes.len();
+        let is_timed = server.command_stats.count(command)
+            || server.slow.measures(command.is_quick())
+            || server.global.latency.is_on();
+        if is_timed || server.global.tracking.is_on() || !server.monitors.is_empty() {
+            self.run_observed(server, range, command, args, is_timed)?;
+        } else {
+            self.perform(server, range, command, args)?;
+        }
+        if let Some(error) = self.out.error_at(start) {
+            server.command_stats.fail(command);
+            if self.transaction.is_running() {
+                // The reply to EXEC itself is a list.
+                server.command_stats.note_error(error);
+            }
+        }
+        Ok(())
+    }
+
+    #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
+    #[inline(always)]
+    fn perform(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        if !command.is_store() {
+            commands::run(command, server, self, range, args);
+        } else if command.is_script() {
+            self.run_script(server, range, command, args)?;
+        } else if server.shards.has_several()
+            && let Some(result) = fan_out::read_keys(server, self, range, command, args)
+        {
+            commands::respond(result, &mut self.out);
+        } else {
+            self.run_in_store(server, range, command, args)?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command of the store here or at its home, or lets it block.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    fn run_in_store(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ShardMoved> {
+        let (shard, global) = server.shard_mut(range)?;
+        let database = shard.site.store.database(self.database);
+        let Ok(database) = database.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        // In a transaction, nothing waits.
+        if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
+            return self.run_blocking(server, range, database, command, args);
+        }
+        if shard.site.may_forward()
+            && let Some(place) = self.remote_place(shard, command, args)
+        {
+            return self.forward(server, range, place, command, args);
+        }
+        if !command.writes {
+            command.count_lookups(&mut shard.site.store, database, &args[1..]);
+        }
+        shard.site.store.keys.set_no_touch(self.client.profile.is_no_touch.get());
+        shard.run(global, database, command, args, &mut self.out);
+        shard.site.store.keys.set_no_touch(false);
+        if command.writes {
+            self.finish_write(shard, global);
+        }
+        Ok(())
+    }
+
+    /// Runs a command that is timed, tracked or monitored.
+    #[inline(never)]
+    fn run_observed(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+        is_timed: bool,
+    ) -> Result<(), ShardMoved> {
+        let id = self.client.id;
+        let begin = is_timed.then(clock::instant);
+        if command.is_store() {
+            let (shard, global) = server.shard_mut(range)?;
+            shard.track_reads(global, id, self.database, command, args);
+        }
+        self.perform(server, range, command, args)?;
+        let (shard, global) = server.shard_mut(range)?;
+        shard.invalidate(global, Some(id));
+        if !(self.transaction.is_open()
+            || self.transaction.is_running()
+            || global.has_script()
+            || command.has(flag::KEEPS_CACHING))
+        {
+            global.tracking.set_choice(id, false);
+        }
+        let now = shard.site.store.now();
+        // A script is shown before its commands.
+        if !command.has(flag::UNMONITORED) && !command.is_script() {
+            self.show_to_monitors(server, now, command, args);
+        }
+        if let Some(took) = begin.map(|begin| begin.elapsed()) {
+            server.command_stats.time(command, took);
+            let event = if command.is_quick() { "fast-command" } else { "command" };
+            server.global.latency.note(event, took, now);
+            let Client { address, profile, .. } = &*self.client;
+            server.slow.note(took, now, address, &profile.name.borrow(), args, command.secrets_from(args));
+        }
+        Ok(())
+    }
+
+    pub(super) fn show_to_monitors(
+        &self,
+        server: &mut Server,
+        now: u64,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) {
+        server.monitors.show(now, self.database, &self.client.address, args, command.secrets_from(args));
+    }
+}
