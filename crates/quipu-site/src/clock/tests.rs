@@ -239,8 +239,8 @@ fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
         let mut cluster = Cluster::of(&[0, 0]);
         cluster.restart(0, lead);
         cluster.pass(5000);
-        assert_eq!(cluster.hosts[0].site.replica.clock.rule.as_ref().unwrap().trust, trust);
-        cluster.hosts[1].site.replica.clock.rule.as_mut().unwrap().trust = Trust::Unconfirmed;
+        assert_eq!(cluster.hosts[0].site.replica.clock().rule.as_ref().unwrap().trust, trust);
+        cluster.hosts[1].site.replica.clock_mut().rule.as_mut().unwrap().trust = Trust::Unconfirmed;
         cluster.link(0).pass(1000).expect(0, &[0]);
     }
 }

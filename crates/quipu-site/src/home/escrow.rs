@@ -213,9 +213,9 @@ mod tests {
         paris.wal.written = Some(paris.wal.end());
         answer(&mut paris, "tokyo", 2);
         assert_eq!(stock_of(&paris.store, b"tickets").here, 3);
-        assert!(paris.site.replica.holdback.sendable(&paris.wal) < paris.wal.end());
+        assert!(paris.cx().sendable() < paris.wal.end());
         paris.wal.written = None;
-        assert_eq!(paris.site.replica.holdback.sendable(&paris.wal), paris.wal.end());
+        assert_eq!(paris.cx().sendable(), paris.wal.end());
     }
 
     /// Otherwise a buyer could be refused although a third site has just given units to the one that answers.

@@ -309,7 +309,7 @@ impl Homes {
     fn commit_results(&mut self, cx: &mut Cx<'_>) {
         if self.inboxes.values().any(Inbox::has_uncommitted) {
             cx.commit();
-            cx.replica.holdback.note_results(cx.wal.end());
+            cx.hold_back_results();
             self.inboxes.values_mut().for_each(|inbox| inbox.note_commit(cx.wal.end()));
         }
     }

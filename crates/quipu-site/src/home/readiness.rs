@@ -77,7 +77,7 @@ pub(crate) struct Sources<'a> {
 impl Readiness {
     /// Returns the readiness of a site that has just read its data directory. `is_new` is true if that was empty.
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
-        let is_alone = members::others(store).is_empty() && (is_new || replica.settings.peers.is_empty());
+        let is_alone = members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
         // Such moves come from the WAL.
         store.homes.take_forced();
         Self {
@@ -149,7 +149,7 @@ impl Readiness {
     /// and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
         let Sources { replica, peers, is_shared_log_open } = sources;
-        if replica.is_loading() || replica.only_reads() || replica.clock.is_unverified() {
+        if replica.is_loading() || replica.only_reads() || replica.clock().is_unverified() {
             return;
         }
         // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
@@ -190,7 +190,7 @@ impl Readiness {
         let time = store.now().min(now.wall.saturating_sub(store.lag()));
         let linked =
             members::others(store).into_iter().filter_map(|name| Some((name, peers.get_linked(name)?)));
-        let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock.is_right(*name));
+        let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
         let (successor, _) = fit.max_by_key(|(_, peer)| peer.known())?;
         for prefix in prefixes {
             store.pass_home(&prefix, successor.as_str(), time);
@@ -206,7 +206,7 @@ impl Readiness {
     pub(crate) const fn decides(&self, store: &Store, replica: &Replica) -> bool {
         (self.is_ready && !store.homes.is_forced() || self.has_started && !store.homes.has_own())
             && !self.follows
-            && !replica.clock.is_unverified()
+            && !replica.clock().is_unverified()
     }
 
     #[inline]
@@ -289,7 +289,7 @@ impl Readiness {
         }
         !others.is_empty()
             || !self.awaited.is_empty()
-            || !is_early && sources.replica.settings.peers.is_empty()
+            || !is_early && sources.replica.settings().peers.is_empty()
     }
 
     /// Returns true if only other sites are homes, and this one has what they had. A later move brings all their decisions along.

@@ -24,7 +24,7 @@ pub(crate) fn expire(
     now: Now,
 ) -> bool {
     // A removal is a write. With a wrong time in the WAL, the next start would take the same wrong clock as verified.
-    if replica.only_reads() || replica.clock.is_unverified() {
+    if replica.only_reads() || replica.clock().is_unverified() {
         return false;
     }
     let mut others = members::others(store);

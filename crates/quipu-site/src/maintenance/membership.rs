@@ -26,7 +26,7 @@ impl Membership {
     /// previous release. A member that is not linked could run that one by now.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
-        let newest = cx.replica.settings.format;
+        let newest = cx.replica.settings().format;
         let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::reads);
         self.outdated = peers.with_joining(others).filter(|name| reads(*name) < newest).collect();
         if !cx.replica.is_loading() {
@@ -39,12 +39,12 @@ impl Membership {
         if cx.now.steady < self.next_dial {
             return;
         }
-        self.next_dial = cx.now.steady + cx.replica.rng.u64(DIAL_EVERY);
+        self.next_dial = cx.now.steady + cx.random(DIAL_EVERY);
         let members = members::addresses(cx.store);
         let is_absent = |name| name != cx.store.id().node && !peers.is_linked(name);
         let absent = members.iter().filter(|(name, _)| is_absent(NodeName::new(name)));
         let is_unknown = |peer: &&String| !members.values().any(|address| address == *peer);
-        let unknown = cx.replica.settings.peers.iter().filter(is_unknown);
+        let unknown = cx.replica.settings().peers.iter().filter(is_unknown);
         cx.out.extend(absent.map(|(_, address)| address).chain(unknown).cloned().map(Effect::Dial));
     }
 

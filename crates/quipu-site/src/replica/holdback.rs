@@ -18,7 +18,7 @@ pub(crate) struct Holdback {
 }
 
 impl Holdback {
-    pub(crate) const fn note_results(&mut self, end: u64) {
+    pub(super) const fn note_results(&mut self, end: u64) {
         self.results = end;
     }
 
@@ -26,19 +26,19 @@ impl Holdback {
         self.escrow = end;
     }
 
-    pub(crate) const fn note_marked(&mut self, is_marked: bool) {
+    pub(super) const fn note_marked(&mut self, is_marked: bool) {
         self.is_marked = is_marked;
     }
 
     /// Returns the position up to which others may have this site's own frames.
-    pub(crate) fn sendable(&mut self, wal: &dyn Wal) -> u64 {
+    pub(super) fn sendable(&mut self, wal: &dyn Wal) -> u64 {
         let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
         let escrow = if self.has_unsynced_escrow(wal) { wal.synced() } else { wal.end() };
         self.has_withheld |= results.min(escrow) < wal.end();
         results.min(escrow)
     }
 
-    pub(crate) const fn take_withheld(&mut self) -> bool {
+    pub(super) const fn take_withheld(&mut self) -> bool {
         std::mem::replace(&mut self.has_withheld, false)
     }
 

@@ -2,6 +2,7 @@
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that must be durable before they are sent.
+//! - `time.rs`: the site's clock, and its effects on the store.
 //!
 //! Imports: `clock`, `protocol`, `settings`, `wal`.
 
@@ -9,9 +10,11 @@ mod causal_buffer;
 mod confirmed;
 mod holdback;
 pub(crate) mod members;
+mod time;
 
 use std::borrow::Cow;
 use std::num::NonZeroU64;
+use std::ops::RangeBounds;
 
 use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
 use quipu_store::{Frame, FrameError, Store};
@@ -38,11 +41,11 @@ pub enum Refusal {
 
 /// The state beside the store that all higher layers need.
 pub(crate) struct Replica {
-    pub(crate) settings: Settings,
-    pub(crate) rng: fastrand::Rng,
-    pub(crate) clock: Clock,
-    pub(crate) confirmed: Confirmed,
-    pub(crate) holdback: Holdback,
+    settings: Settings,
+    rng: fastrand::Rng,
+    clock: Clock,
+    confirmed: Confirmed,
+    holdback: Holdback,
     buffer: CausalBuffer,
     uses_shared_log: bool,
     only_reads: bool,
@@ -114,6 +117,16 @@ impl Replica {
         is_due
     }
 
+    /// Notes whether a start would count the data directory as behind. Results may then leave unwritten.
+    pub(crate) const fn note_marked(&mut self, is_marked: bool) {
+        self.holdback.note_marked(is_marked);
+    }
+
+    /// Returns true if own frames were held back since the last call.
+    pub(crate) const fn take_withheld(&mut self) -> bool {
+        self.holdback.take_withheld()
+    }
+
     /// Writes this site's address into the list of members, unless it is already there or the site may not write yet. Others may
     /// have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
@@ -148,6 +161,19 @@ impl Replica {
         self.only_reads
     }
 
+    /// Returns true if the store has changes that heartbeats cannot confirm yet.
+    pub(crate) const fn has_unconfirmed(&self) -> bool {
+        self.confirmed.is_behind()
+    }
+
+    pub(crate) const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(crate) const fn holdback(&self) -> &Holdback {
+        &self.holdback
+    }
+
     pub(crate) const fn buffer(&self) -> &CausalBuffer {
         &self.buffer
     }
@@ -180,6 +206,26 @@ impl Cx<'_> {
         self.replica.commit(self.store, self.wal, self.now);
     }
 
+    /// Notes that the WAL ends with the result of a request. Own frames are held back until it is durable.
+    pub(crate) fn hold_back_results(&mut self) {
+        self.replica.holdback.note_results(self.wal.end());
+    }
+
+    /// Returns the position of the WAL up to which others may have this site's own frames.
+    pub(crate) fn sendable(&mut self) -> u64 {
+        self.replica.holdback.sendable(self.wal)
+    }
+
+    /// Returns the version for a heartbeat.
+    pub(crate) fn confirmed(&mut self) -> VersionVector {
+        self.replica.confirmed.advance(self.store, self.wal)
+    }
+
+    /// Draws a number from the site's seeded generator.
+    pub(crate) fn random(&mut self, range: impl RangeBounds<u64>) -> u64 {
+        self.replica.rng.u64(range)
+    }
+
     /// Receives a frame of another site. It goes to the WAL once it is applied, after this site's own changes so far.
     pub(crate) fn learn(&mut self, frame: Vec<u8>) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
@@ -207,7 +253,7 @@ impl Cx<'_> {
 
     /// Returns a new incarnation of this site and a seed, for the store that a snapshot fills.
     pub(crate) fn new_incarnation(&mut self) -> (ReplicaId, u64) {
-        (ReplicaId::new(self.name(), self.replica.rng.u64(..)), self.replica.rng.u64(..))
+        (ReplicaId::new(self.name(), self.random(..)), self.random(..))
     }
 
     /// Applies the whole WAL to another store. Returns the frames that are too early for it.

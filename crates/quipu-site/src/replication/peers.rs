@@ -429,7 +429,7 @@ impl Peer {
                 self.version = version;
                 self.was_in_sync |= has_ours;
                 if !cx.replica.is_loading() {
-                    cx.show(name, if cx.replica.clock.is_wrong(name) { CLOCKS_DIFFER } else { IN_SYNC });
+                    cx.show(name, if cx.replica.clock().is_wrong(name) { CLOCKS_DIFFER } else { IN_SYNC });
                 }
             }
         }
@@ -453,7 +453,7 @@ impl Peer {
     /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the WAL cannot be read.
     pub(crate) fn send_frames(&mut self, name: NodeName, room: usize, cx: &mut Cx<'_>) -> bool {
         let me = cx.name();
-        let sendable = cx.replica.holdback.sendable(cx.wal);
+        let sendable = cx.sendable();
         self.is_idle = true;
         if self.is_on_shared_log {
             self.pass_known(cx);

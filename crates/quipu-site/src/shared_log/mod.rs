@@ -160,7 +160,7 @@ impl SharedLog {
         cx: &mut Cx<'_>,
     ) {
         match reply {
-            EngineReply::Failed => self.end_session(cx.now.steady + cx.replica.rng.u64(RETRY)),
+            EngineReply::Failed => self.end_session(cx.now.steady + cx.random(RETRY)),
             EngineReply::Began { first, last, own } => self.begin_session(first, last, own, cx),
             EngineReply::Appended(position) => self.note_appended(position, cx),
             EngineReply::Read(messages) => self.read_all(messages, snapshots, cx),
@@ -239,7 +239,7 @@ impl SharedLog {
         }
         let is_founder = self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
         if members::cluster(cx.store) == 0 && is_founder {
-            members::found(cx.store, self.owner, cx.replica.settings.format);
+            members::found(cx.store, self.owner, cx.replica.settings().format);
         }
         if members::cluster(cx.store) != 0 {
             cx.replica.open(cx.store);
@@ -289,7 +289,7 @@ impl SharedLog {
             return self.note_fence(last + 1, cx);
         }
         self.stage = Stage::Fencing;
-        let founded = if last == 0 { cx.replica.rng.u64(1..) } else { 0 };
+        let founded = if last == 0 { cx.random(1..) } else { 0 };
         self.append(founded, &[], VersionVector::default(), cx);
     }
 
@@ -353,7 +353,7 @@ impl SharedLog {
             return;
         }
         cx.commit();
-        let own = (cx.name(), cx.replica.holdback.sendable(cx.wal));
+        let own = (cx.name(), cx.sendable());
         let mut frames = Vec::new();
         let mut last = VersionVector::default();
         let mut add = |frame: &Frame| {

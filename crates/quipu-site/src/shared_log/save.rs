@@ -77,7 +77,7 @@ impl Saver {
 
     /// Returns true if this site should save a snapshot. `is_first` is true for the site that usually saves them.
     pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
-        let has_grown = self.grown > cx.replica.settings.snapshot_after.max(self.size);
+        let has_grown = self.grown > cx.replica.settings().snapshot_after.max(self.size);
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
@@ -118,7 +118,7 @@ impl Saver {
                 (Message::SnapshotHead(Bytes::new(&head)).encode(), Step::Chunk(Cursor::default()))
             }
             Step::Chunk(from) => {
-                let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings.chunk);
+                let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
                 (Message::SnapshotChunk(Bytes::new(&chunk)).encode(), next.map_or(Step::End, Step::Chunk))
             }
             Step::End => {

@@ -156,12 +156,12 @@ impl Site {
 
     /// Notes whether the next start would call [`Site::note_behind`]. Meanwhile, other sites may have results that the WAL lacks.
     pub const fn note_marked(&mut self, is_marked: bool) {
-        self.replica.holdback.note_marked(is_marked);
+        self.replica.note_marked(is_marked);
     }
 
     /// Returns true if the site can pass its homes on although its WAL cannot be written: it may send all its frames.
     pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback.allows_unwritten(wal)
+        self.replica.holdback().allows_unwritten(wal)
             && self.homes.readiness.decides(&self.store, &self.replica)
     }
 

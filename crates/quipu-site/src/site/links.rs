@@ -17,10 +17,10 @@ impl Site {
             site: self.name().to_string(),
             incarnation: self.store.id(),
             cluster: self.cluster(),
-            address: self.replica.settings.address.clone(),
+            address: self.replica.settings().address.clone(),
             challenge,
             proof: proof.into(),
-            formats: (OLDEST, self.replica.settings.format),
+            formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
         }
     }
@@ -50,22 +50,22 @@ impl Site {
 
     /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.
     pub const fn take_withheld(&mut self) -> bool {
-        self.replica.holdback.take_withheld()
+        self.replica.take_withheld()
     }
 
     /// Returns true if results of requests wait until the WAL has them.
     pub fn has_unwritten_results(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback.has_unwritten_results(wal)
+        self.replica.holdback().has_unwritten_results(wal)
     }
 
     /// Returns true if the WAL has sales or transfers of stocks that are not on disk.
     pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback.has_unsynced_escrow(wal)
+        self.replica.holdback().has_unsynced_escrow(wal)
     }
 
     /// Returns true if the WAL is not written up to its end yet, and a heartbeat must follow once it is.
     pub const fn has_unconfirmed(&self) -> bool {
-        self.replica.confirmed.is_behind()
+        self.replica.has_unconfirmed()
     }
 
     /// Returns what is known of another site.
@@ -90,7 +90,7 @@ impl Site {
 
     /// Returns the sites for which this one writes an older format than it could: they run an older release, or are not linked.
     pub fn outdated(&self) -> &[NodeName] {
-        if self.store.format() < self.replica.settings.format { self.membership.outdated() } else { &[] }
+        if self.store.format() < self.replica.settings().format { self.membership.outdated() } else { &[] }
     }
 
     pub(super) fn unlink(&mut self, name: NodeName) {
@@ -98,7 +98,7 @@ impl Site {
         self.store.recent.allow_flush(false);
         self.store.peers.note_linked(name.as_str(), false);
         self.homes.unlink(name, &mut self.store);
-        self.replica.clock.unlink(name);
+        self.replica.unlink(name);
         self.snapshots.unlink(name);
         self.peers.update(name, |peer| peer.unlink(self.store.now()));
     }
@@ -108,11 +108,11 @@ impl Site {
         let takes_readings = self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
         let Self { store, replica, peers, snapshots, homes, .. } = self;
         let cx = &mut io.cx(store, replica);
-        if takes_readings && let Some(reading) = cx.replica.clock.next_reading(name) {
+        if takes_readings && let Some(reading) = cx.replica.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
         }
         cx.commit();
-        let version = wire::encode(&cx.replica.confirmed.advance(cx.store, cx.wal));
+        let version = wire::encode(&cx.confirmed());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else { return Ok(()) };
         if peer.gets_snapshot() {
@@ -202,6 +202,6 @@ impl Site {
 
     /// Returns whether both this site and a known peer have a release with clock readings.
     fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
-        self.peer(name).map(|peer| peer.reads().min(self.replica.settings.format) >= READINGS)
+        self.peer(name).map(|peer| peer.reads().min(self.replica.settings().format) >= READINGS)
     }
 }

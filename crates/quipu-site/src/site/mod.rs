@@ -17,7 +17,7 @@ use crate::clock::{ClockState, Due};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
-use crate::protocol::{Effect, Input, MAX_CLOCK_SKEW, Now, Reading};
+use crate::protocol::{Effect, Input, Now, Reading};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::Peers;
 use crate::settings::Settings;
@@ -280,8 +280,8 @@ impl Site {
     /// of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
-        if !self.replica.clock.is_started() {
-            self.start_clock(now);
+        if !self.replica.clock().is_started() {
+            self.replica.start_clock(&self.store, now);
         }
         let now = self.read_clock(now);
         self.store.set_time(now.wall);
@@ -289,88 +289,68 @@ impl Site {
 
     /// Tells the site whether its world has a connection to another one. On a slow link, the handshake alone takes seconds.
     pub const fn expect_link(&mut self, is_connected: bool) {
-        self.replica.clock.expect_link(is_connected);
+        self.replica.expect_link(is_connected);
     }
 
     /// Takes the states at which the site has begun or ceased to ignore its host's clock.
     pub fn take_clock_events(&mut self) -> Vec<ClockState> {
-        self.replica.clock.take_events()
+        self.replica.take_clock_events()
     }
 
     /// Returns true while the site waits for the clock of another one. Its world must hold back the commands of clients.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
-        self.replica.clock.is_unverified()
+        self.replica.clock().is_unverified()
     }
 
     /// Returns the state of the site's clock.
     pub const fn clock(&self) -> ClockState {
-        self.replica.clock.state()
+        self.replica.clock().state()
     }
 
     /// Returns true if the host clock of a linked site is known to be wrong.
     pub fn has_wrong_clock(&self, name: NodeName) -> bool {
-        self.replica.clock.is_wrong(name)
+        self.replica.clock().is_wrong(name)
     }
 
     /// Takes a reading of the host's clocks, and returns it with the site's time in place of the wall clock.
     #[inline]
     fn read_clock(&mut self, now: Now) -> Now {
-        if let Some(due) = self.replica.clock.read(now) {
+        if let Some(due) = self.replica.read_clock(now) {
             self.decide_time(due);
         }
-        self.replica.clock.correct(now)
+        self.replica.clock().correct(now)
     }
 
     fn tick_clock(&mut self, others: &[NodeName]) {
-        if self.replica.clock.set_members(if self.only_reads() { 0 } else { others.len() }) {
+        let (needs_links, due) = self.replica.tick_clock(others.len());
+        if needs_links {
             self.membership.dial_soon();
         }
-        if let Some(due) = self.replica.clock.tick(self.is_loading() && !self.only_reads()) {
+        if let Some(due) = due {
             self.decide_time(due);
         }
     }
 
     fn receive_reading(&mut self, name: NodeName, reading: Reading) {
-        if let Some(due) = self.replica.clock.receive(name, reading) {
+        if let Some(due) = self.replica.receive_reading(name, reading) {
             self.peers.update(name, |peer| peer.note_time(reading.time));
             self.decide_time(due);
         }
     }
 
     #[cold]
-    fn start_clock(&mut self, now: Now) {
-        let members = if self.only_reads() { 0 } else { members::others(&self.store).len() };
-        let is_new = self.is_loading() && !self.only_reads();
-        self.replica.clock.start(now, members, self.store.latest_write(), is_new);
-    }
-
-    #[cold]
     fn decide_time(&mut self, due: Due) {
         let Self { store, replica, peers, snapshots, .. } = self;
-        let was_unverified = replica.clock.is_unverified();
-        if was_unverified {
-            let is_alone = members::others(store).is_empty();
-            replica.clock.verify(replica.is_loading(), is_alone, peers.linked().next().is_some());
+        let change = replica.decide_time(store, due, peers.linked().next().is_some());
+        if change.needs_snapshot {
+            snapshots.request();
         }
-        if let Some((now, has_jumped)) = replica.clock.decide(due) {
-            if store.now() > now.saturating_add(MAX_CLOCK_SKEW) {
-                store.set_time_back(now);
-                // The latest snapshot can have the wrong time, and a start would begin with it.
-                if !replica.is_loading() {
-                    snapshots.request();
-                }
-            }
-            if has_jumped || was_unverified {
-                store.set_time(now);
-                peers.restart_absences(store.now());
-            }
-            if was_unverified {
-                replica.register(store);
-            }
+        if change.has_jumped {
+            peers.restart_absences(store.now());
         }
-        let own = replica.clock.state().error.map(|_| store.id().node);
-        let wrong = peers.linked_names().filter(|name| !replica.clock.is_right(*name));
+        let own = replica.clock().state().error.map(|_| store.id().node);
+        let wrong = peers.linked_names().filter(|name| !replica.clock().is_right(*name));
         store.peers.note_wrong_clocks(wrong.chain(own).collect());
     }
 }

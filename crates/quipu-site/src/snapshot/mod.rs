@@ -54,7 +54,7 @@ impl Snapshots {
     pub(crate) fn save_if_due(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         // The WAL may become as large as the snapshot, so that snapshots of much content are rare.
         let is_long =
-            cx.wal.end().saturating_sub(self.newest) > cx.replica.settings.snapshot_after.max(self.size);
+            cx.wal.end().saturating_sub(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
         // After a flush there is little content, and a snapshot frees the disk.
         let is_needed = self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let is_free = self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
@@ -71,7 +71,7 @@ impl Snapshots {
         if self.flushes != cx.store.flushes() {
             return self.begin(peers, cx);
         }
-        let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings.chunk);
+        let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
         cx.out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
         self.unfinished = next.map(|next| (position, next));
         if next.is_none() {
@@ -183,7 +183,7 @@ impl Snapshots {
         cx.commit();
         if self.awaited.is_some() && self.ended >= Some(cx.wal.end()) && !cx.replica.only_reads() {
             // A snapshot is known by its position, so the end of this one could not be told from that of the previous one.
-            members::set_address(cx.store, &cx.replica.settings.address);
+            members::set_address(cx.store, &cx.replica.settings().address);
             cx.commit();
         }
         cx.out.push(Effect::Snapshot(SnapshotStep::Begin));
@@ -191,7 +191,7 @@ impl Snapshots {
         self.unfinished = Some((cx.wal.end(), Cursor::default()));
         self.begun = Some(cx.wal.end());
         self.awaited = self.awaited.and(self.begun);
-        self.next = cx.now.steady + cx.replica.settings.snapshot_every;
+        self.next = cx.now.steady + cx.replica.settings().snapshot_every;
         self.flushes = cx.store.flushes();
         self.is_requested = false;
     }

@@ -1,0 +1,98 @@
+//! The site's time: the evidence for its clock, and the effects of a decision on the store.
+
+use quipu_crdt::NodeName;
+use quipu_store::Store;
+
+use super::{Replica, members};
+use crate::clock::{Clock, ClockState, Due};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading};
+
+/// The consequences of a decision about the time for the higher layers.
+#[derive(Default)]
+pub(crate) struct TimeChange {
+    /// True if the time went back. A start would begin with the wrong time of the latest snapshot.
+    pub(crate) needs_snapshot: bool,
+    /// True if earlier times are from another clock.
+    pub(crate) has_jumped: bool,
+}
+
+impl Replica {
+    /// Begins to check the host's clock.
+    #[cold]
+    pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
+        let voters = self.voters(members::others(store).len());
+        self.clock.start(now, voters, store.latest_write(), self.is_new());
+    }
+
+    /// Takes a reading of the host's clocks.
+    #[inline]
+    pub(crate) fn read_clock(&mut self, now: Now) -> Option<Due> {
+        self.clock.read(now)
+    }
+
+    /// Notes the number of other members. Returns true if clients now wait for their clocks.
+    pub(crate) fn tick_clock(&mut self, members: usize) -> (bool, Option<Due>) {
+        (self.clock.set_members(self.voters(members)), self.clock.tick(self.is_new()))
+    }
+
+    /// Returns the reading to send to a linked site, if one is due.
+    pub(crate) fn next_reading(&mut self, name: NodeName) -> Option<Reading> {
+        self.clock.next_reading(name)
+    }
+
+    pub(crate) fn receive_reading(&mut self, name: NodeName, reading: Reading) -> Option<Due> {
+        self.clock.receive(name, reading)
+    }
+
+    pub(crate) const fn expect_link(&mut self, is_connected: bool) {
+        self.clock.expect_link(is_connected);
+    }
+
+    pub(crate) fn unlink(&mut self, name: NodeName) {
+        self.clock.unlink(name);
+    }
+
+    pub(crate) fn take_clock_events(&mut self) -> Vec<ClockState> {
+        self.clock.take_events()
+    }
+
+    /// Chooses the site's time, and sets the store's clock if that has jumped or is verified now.
+    pub(crate) fn decide_time(&mut self, store: &mut Store, due: Due, has_links: bool) -> TimeChange {
+        let was_unverified = self.clock.is_unverified();
+        if was_unverified {
+            self.clock.verify(self.is_loading(), members::others(store).is_empty(), has_links);
+        }
+        let Some((now, has_jumped)) = self.clock.decide(due) else { return TimeChange::default() };
+        let is_ahead = store.now() > now.saturating_add(MAX_CLOCK_SKEW);
+        if is_ahead {
+            store.set_time_back(now);
+        }
+        let has_jumped = has_jumped || was_unverified;
+        if has_jumped {
+            store.set_time(now);
+        }
+        if was_unverified {
+            self.register(store);
+        }
+        TimeChange { needs_snapshot: is_ahead && !self.is_loading(), has_jumped }
+    }
+
+    #[inline]
+    pub(crate) const fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// Returns the number of members whose clocks count. A read replica has no links to them.
+    const fn voters(&self, members: usize) -> usize {
+        if self.only_reads { 0 } else { members }
+    }
+
+    fn is_new(&self) -> bool {
+        self.is_loading() && !self.only_reads
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn clock_mut(&mut self) -> &mut Clock {
+        &mut self.clock
+    }
+}
