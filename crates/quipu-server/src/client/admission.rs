@@ -33,7 +33,7 @@ pub(super) fn admit(
     command: &'static CommandSpec,
     args: &[&[u8]],
 ) -> Result<Admission, ShardMoved> {
-    if server.global.has_script() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
+    if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
         return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
     }
@@ -61,7 +61,7 @@ pub(super) fn admit(
         || shard.site.is_clock_unverified();
     Ok(if may_pause && is_paused(shard, global, session, command) {
         Admission::Wait
-    } else if global.congestion.is_any() && is_throttled(shard, global, session, command, args) {
+    } else if global.broker.congestion().is_any() && is_throttled(shard, global, session, command, args) {
         Admission::Throttle
     } else {
         Admission::Run
@@ -134,7 +134,7 @@ fn is_throttled(
     } else if command.publishes() {
         let bypasses =
             !shard.feeds(global).any(Feed::holds_publishers) && shard.links.bypasses_full_queues(args[1]);
-        global.congestion.pressure().is_full && !bypasses
+        global.broker.congestion().pressure().is_full && !bypasses
     } else {
         may_publish(store, command, args)
     }
@@ -156,11 +156,11 @@ fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) 
 
 /// Waits until a throttled command should be tried again. A queue either drains or stalls, and each tick notices the latter.
 pub(super) async fn wait_for_room(server: &ServerHandle) {
-    let pressure = || server.borrow().global.congestion.pressure();
+    let pressure = || server.borrow().global.broker.congestion().pressure();
     if pressure().is_overloaded_elsewhere && !pressure().is_full {
         return sleep(2 * POLL_INTERVAL).await;
     }
-    let (line, room) = server.borrow().global.congestion.line();
+    let (line, room) = server.borrow().global.broker.congestion().line();
     let _first = line.lock().await;
     while pressure().is_full {
         room.notified().await;

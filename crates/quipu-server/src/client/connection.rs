@@ -296,7 +296,7 @@ impl<'a> Connection<'a> {
         let pause = server.borrow().global.pause.clone();
         if was_backlogged && !is_backlogged() {
             // The disk has caught up meanwhile.
-        } else if pause.is_active() && !server.borrow().global.has_script() {
+        } else if pause.is_active() && !server.borrow().global.script.is_paused() {
             tokio::select! { () = pause.over() => {}, error = self.input.disconnected() => return Err(error) }
         } else if let Ok(cleared) = shard.get().map(|shard| shard.backlog.cleared()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }

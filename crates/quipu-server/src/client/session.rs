@@ -256,8 +256,8 @@ impl Session {
         is_pattern: bool,
         name: &[u8],
     ) {
-        if self.subscriptions.add(&mut global.channels, is_pattern, name, &self.client) {
-            shard.note_subscribers(&global.channels, is_pattern, name, true);
+        if global.broker.subscribe(&mut self.subscriptions, is_pattern, name, &self.client) {
+            shard.note_subscribers(global.broker.channels(), is_pattern, name, true);
         }
         self.confirm(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name));
     }
@@ -285,8 +285,8 @@ impl Session {
     }
 
     fn remove_subscription(&mut self, shard: &mut Shard, global: &mut Global, is_pattern: bool, name: &[u8]) {
-        if self.subscriptions.remove(&mut global.channels, is_pattern, name, self.client.id) {
-            shard.note_subscribers(&global.channels, is_pattern, name, false);
+        if global.broker.unsubscribe(&mut self.subscriptions, is_pattern, name, self.client.id) {
+            shard.note_subscribers(global.broker.channels(), is_pattern, name, false);
         }
     }
 
@@ -370,7 +370,7 @@ impl Session {
         self.dependencies.hold(&mut server.shards, &server.global.config, has_replies.then_some(outgoing));
         if has_replies {
             outgoing.release();
-            server.global.enforce_budget();
+            server.global.clients.enforce_budget(server.global.config.max_memory);
         }
     }
 

@@ -17,7 +17,7 @@ use quipu_store::ordered;
 use crate::clock::steady;
 use crate::config::Config;
 use crate::config::holding::Holding;
-use crate::pubsub::feed::Relay;
+use crate::pubsub::broker::Broker;
 use crate::slots::Range;
 use holders::{Holder, Holders};
 
@@ -44,7 +44,7 @@ pub(crate) struct Ranges {
 
 impl Ranges {
     /// Creates the view of the servers on this machine, from the settings.
-    pub(crate) fn new(holding: &Holding, config: &Config, port: u16, relay: &mut Relay) -> Self {
+    pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
         let own = holding.held(&config.data, holding.place);
@@ -67,7 +67,7 @@ impl Ranges {
             let neighbour = Holder { port: beside(me.port, place), tls_port, ranges, ..me.clone() };
             let is_silent = config.shared_log.is_none() || place == holding.place;
             if place != holding.place {
-                relay.add(neighbour.address());
+                broker.add_route(neighbour.address());
             }
             map.update(neighbour, true, (!is_silent).then(steady));
         }
@@ -103,7 +103,7 @@ impl Ranges {
     }
 
     /// Handles an announcement. Returns its sender's number of ranges, if that differs from this server's.
-    pub(crate) fn receive(&mut self, announcement: &[u8], relay: &mut Relay) -> Option<u16> {
+    pub(crate) fn receive(&mut self, announcement: &[u8], broker: &mut Broker) -> Option<u16> {
         // A later release may use another format.
         let holder = serde_json::from_slice::<Holder>(announcement).ok()?;
         if holder.count != self.me.count {
@@ -117,7 +117,7 @@ impl Ranges {
             self.echo = steady();
         } else {
             let is_near = holder.host == self.me.host;
-            relay.add(holder.address());
+            broker.add_route(holder.address());
             self.map.update(holder, is_near, Some(steady()));
         }
         None

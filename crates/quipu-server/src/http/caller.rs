@@ -110,14 +110,14 @@ impl Caller {
             self.session.out().is_resp3 = true;
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
-        let mut server = self.server.borrow_mut();
+        let server = &mut *self.server.borrow_mut();
         let limit = self.session.client().reply_limit(server.global.config.max_memory);
         if conversion_size(&replies) > limit.saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION) {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
         // The replies count until they have become a response.
         self.session.client().buffers.set(Buffer::Output, replies.len());
-        server.global.enforce_budget();
+        server.global.clients.enforce_budget(server.global.config.max_memory);
         replies
     }
 }

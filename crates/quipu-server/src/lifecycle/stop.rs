@@ -235,12 +235,12 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
     let mut is_over = || {
         let Server { global, tunables, .. } = &*server.borrow();
-        !global.has_script() || global.script.busy(tunables.script_timeout).is_some()
+        !global.script.is_paused() || global.script.busy(tunables.script_timeout).is_some()
     };
     poll_until(STEP_TIMEOUT, &mut is_over).await;
     let shards: Vec<_> =
         server.borrow().shards.ranges().into_iter().map(|range| ShardHandle::new(server, range)).collect();
-    if !server.borrow().global.has_script() {
+    if !server.borrow().global.script.is_paused() {
         let tasks: Vec<_> =
             shards.iter().map(|shard| spawn(shut_down(shard.clone(), has_replacement))).collect();
         for task in tasks {

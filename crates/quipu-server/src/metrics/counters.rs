@@ -30,17 +30,14 @@ impl Rates {
     pub(crate) const fn latest(&self) -> [u64; 3] {
         self.latest
     }
-}
 
-impl Counters {
-    /// Measures the rates, once a second. Returns true if it has done so.
-    pub(crate) fn measure(&mut self, now: u64) -> bool {
-        let (since, before) = self.rates.measured;
+    /// Measures the rates from the totals, once a second. Returns true if it has done so.
+    pub(crate) fn measure(&mut self, now: u64, totals: [u64; 3]) -> bool {
+        let (since, before) = self.measured;
         let is_due = now >= since + 1000;
         if is_due {
-            let counts = [self.commands, self.input, self.output];
-            self.rates.latest = std::array::from_fn(|at| (counts[at] - before[at]) * 1000 / (now - since));
-            self.rates.measured = (now, counts);
+            self.latest = std::array::from_fn(|at| (totals[at] - before[at]) * 1000 / (now - since));
+            self.measured = (now, totals);
         }
         is_due
     }

@@ -75,7 +75,7 @@ impl Congestion {
     }
 
     /// Notes the backpressure of a shard's queues, or of those to other servers. Call this whenever one has grown or shrunk.
-    pub(crate) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
+    pub(super) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
         self.parts.insert(range, pressure);
         let total = self.parts.iter().fold(Pressure::default(), |total, (_, part)| total.or(*part));
         if self.total.is_full && !total.is_full {

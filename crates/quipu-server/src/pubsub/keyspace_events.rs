@@ -69,12 +69,16 @@ struct KeyState {
 
 /// Publishes the events of one store.
 pub(crate) struct Notifier<'a> {
-    pub(crate) events: &'a Events,
-    pub(crate) channels: &'a Channels,
-    pub(crate) store: &'a mut Store,
+    events: &'a Events,
+    channels: &'a Channels,
+    store: &'a mut Store,
 }
 
-impl Notifier<'_> {
+impl<'a> Notifier<'a> {
+    pub(super) const fn new(events: &'a Events, channels: &'a Channels, store: &'a mut Store) -> Self {
+        Self { events, channels, store }
+    }
+
     /// Notes the state of the keys that a command may change.
     pub(crate) fn observe(&mut self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> KeyStates {
         let names = command.keys_of(args).into_iter().map(|key| database.name_of(key).into_owned());

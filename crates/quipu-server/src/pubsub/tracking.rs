@@ -80,6 +80,12 @@ impl Scope {
 }
 
 impl Tracking {
+    /// Returns a line of `CLIENT LIST`, with the client's options for tracking.
+    pub(crate) fn describe(&self, client: &Client, now: u64) -> String {
+        let mode = self.mode(client.id);
+        client.describe(now, &mode.map(TrackingMode::flags).unwrap_or_default(), redirect(mode))
+    }
+
     /// Returns true if any client uses tracking.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {

@@ -44,7 +44,7 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
 
 fn receive(server: &mut Server, announcement: &[u8]) {
     if let Some(count) =
-        server.ranges.as_mut().and_then(|ranges| ranges.receive(announcement, &mut server.global.relay))
+        server.ranges.as_mut().and_then(|ranges| ranges.receive(announcement, &mut server.global.broker))
     {
         let problem = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"

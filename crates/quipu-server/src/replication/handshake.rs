@@ -200,14 +200,15 @@ async fn run(
     let result = match linked {
         Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake = shard
-                .with(|shard, global| shard.links.add(theirs, transport.tls().is_some(), &global.channels))?;
+            let wake = shard.with(|shard, global| {
+                shard.links.add(theirs, transport.tls().is_some(), global.broker.channels())
+            })?;
             let result = tokio::select! {
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(shard, &mut reader, name) => result,
             };
             shard.with(|shard, global| {
-                shard.links.remove(name, &global.channels);
+                shard.links.remove(name, global.broker.channels());
                 shard.update_congestion(global);
                 shard.step(global, Input::Unlinked(name));
             })?;

@@ -87,7 +87,7 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
         } else {
             let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();
             for message in messages.iter().filter(|message| !fits(message)) {
-                feed.note_dropped(message, &shard.global().channels);
+                feed.note_dropped(message, shard.global().broker.channels());
             }
             sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
         };
@@ -190,11 +190,12 @@ pub(crate) async fn receive_all(
 ) -> Result<(), NatsError> {
     let mut messages = session.engine.client().subscribe(subject(&session)).await.map_err(failed(FAILED))?;
     if was_down {
-        shard.global().channels.disconnect_all();
+        shard.global().broker.channels().disconnect_all();
     }
     let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
-        let channels = &shard.global().channels;
+        let global = shard.global();
+        let channels = global.broker.channels();
         let now = steady();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
             channels.receive_from_feed(&message.payload);

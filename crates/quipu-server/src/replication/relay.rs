@@ -36,12 +36,12 @@ const ROUTE_TIMEOUT: u64 = 600_000;
 
 /// Sends the messages of all queues.
 pub(crate) async fn relay_all(server: ServerHandle) {
-    let added = server.borrow().global.relay.added();
     loop {
-        added.notified().await;
-        for route in server.borrow_mut().global.relay.take_new() {
+        let (routes, added) = server.borrow_mut().global.broker.take_new_routes();
+        for route in routes {
             spawn(relay(Rc::clone(&server), route));
         }
+        added.notified().await;
     }
 }
 
@@ -67,13 +67,13 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
         } else if steady() >= known + ROUTE_TIMEOUT {
             break;
         }
-        feed.interrupt(true, &server.borrow().global.channels);
-        server.borrow_mut().global.update_relay_congestion();
+        feed.interrupt(true, server.borrow().global.broker.channels());
+        server.borrow_mut().global.broker.measure_routes();
         sleep(RETRY_INTERVAL).await;
     }
     let mut server = server.borrow_mut();
     server.global.logger.forget(&place);
-    server.global.relay.remove(&route.address);
+    server.global.broker.remove_route(&route.address);
 }
 
 /// The connection to one server.
@@ -101,7 +101,7 @@ impl RelayConnection<'_> {
         // After an error, the replies to the messages show whether they are accepted.
         with_timeout(greet).await?;
         self.feed.resume();
-        self.server.borrow_mut().global.update_relay_congestion();
+        self.server.borrow_mut().global.broker.measure_routes();
         tokio::select! {
             result = self.write_all(writer) => result,
             result = self.read_all(reader) => result,
@@ -141,11 +141,11 @@ impl RelayConnection<'_> {
             self.progress.update(|progress| progress + 1);
             // Earlier releases refuse the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
-                self.feed.note_dropped(&message, &global.channels);
+                self.feed.note_dropped(&message, global.broker.channels());
                 global.logger.link_state(self.place, &reply[1..]);
             }
             if was_full && !self.feed.holds_publishers() {
-                global.update_relay_congestion();
+                global.broker.measure_routes();
             }
         }
     }

@@ -53,7 +53,7 @@ pub(crate) async fn serve(
 /// Stops holding publishers back for read replicas.
 fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), ShardMoved> {
     shard.with(|shard, global| {
-        shard.read_replicas().interrupt(has_failed, &global.channels);
+        shard.read_replicas().interrupt(has_failed, global.broker.channels());
         shard.update_congestion(global);
     })
 }

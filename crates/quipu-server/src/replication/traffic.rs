@@ -119,7 +119,7 @@ pub(crate) async fn read_all(
 fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Result<(Vec<u8>, AfterBatch)> {
     const NOTHING: (Vec<u8>, AfterBatch) = (Vec::new(), AfterBatch::AwaitProgress);
     let now = steady();
-    let is_busy = global.has_script();
+    let is_busy = global.script.is_paused();
     let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
     let room = link.room(now);
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
@@ -129,20 +129,20 @@ fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Res
         shard.step(global, Input::Room(name, BATCH));
     }
     let status = SiteStatus {
-        is_overloaded: global.congestion.pressure().is_overloaded,
+        is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
         may_evict: shard.may_evict(&global.config),
         is_idle: is_busy || shard.site.peer(name).is_none_or(Peer::is_idle),
     };
     let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
     link.check()?;
-    link.take_batch(room, status, &global.channels, now)
+    link.take_batch(room, status, global.broker.channels(), now)
 }
 
 /// Passes received bytes to a link.
 fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
     let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
-    let received = link.receive(name, bytes, &global.channels)?;
+    let received = link.receive(name, bytes, global.broker.channels())?;
     if let Received::Ack { is_busy } = received {
         if is_busy {
             shard.site.note_alive(name);

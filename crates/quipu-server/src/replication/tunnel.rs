@@ -65,7 +65,7 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
             // A read replica lacks a value, and gets it through the shared log.
             // It asks again if a script is running.
             if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
-                && !shard.global().has_script()
+                && !shard.global().script.is_paused()
             {
                 shard.step(Input::Received(NodeName::new(""), &call.payload)).await?;
             }

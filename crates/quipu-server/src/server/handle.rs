@@ -104,7 +104,7 @@ impl ShardHandle {
 
 /// Waits until no script is paused.
 pub(crate) async fn wait_for_script(server: &ServerHandle) {
-    while server.borrow().global.has_script() {
+    while server.borrow().global.script.is_paused() {
         sleep(POLL_INTERVAL).await;
     }
 }

@@ -22,6 +22,7 @@ use crate::clock;
 use crate::cluster::Ranges;
 use crate::config::Tunables;
 use crate::metrics::command_stats::CommandStats;
+use crate::metrics::counters::Counters;
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
 use crate::net::tls::Certificates;
@@ -71,8 +72,8 @@ impl Server {
         certificates: Certificates,
         startup: Startup,
     ) -> Self {
-        let Global { config, relay, .. } = &mut global;
-        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, relay));
+        let Global { config, broker, .. } = &mut global;
+        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, broker));
         Self {
             shards,
             global,
@@ -114,7 +115,7 @@ impl Server {
 
     /// Does the periodic work of one shard. The first one also does that of the whole server.
     pub(crate) fn tick(&mut self, range: u16) {
-        if range == self.shards.first().range() && !self.global.has_script() {
+        if range == self.shards.first().range() && !self.global.script.is_paused() {
             self.refresh_users();
             self.tick_migration();
             self.tick_clients();
@@ -126,9 +127,10 @@ impl Server {
 
     fn tick_clients(&mut self) {
         let global = &mut self.global;
+        let Counters { commands, input, output, .. } = global.counters;
         global.pause.tick();
-        global.enforce_budget();
-        if global.counters.measure(clock::steady()) {
+        global.clients.enforce_budget(global.config.max_memory);
+        if global.counters.rates.measure(clock::steady(), [commands, input, output]) {
             global.clients.check_buffers(global.config.max_memory);
             global.clients.close_idle(self.tunables.idle_timeout, &|client| self.monitors.contains(client));
         }
@@ -179,7 +181,7 @@ impl Server {
     /// Removes a shard that no task uses any more.
     pub(crate) fn remove_shard(&mut self, range: u16) {
         self.shards.remove(range);
-        self.global.congestion.update(Some(range), Pressure::default());
+        self.global.broker.note_pressure(range, Pressure::default());
         self.global.tracking.invalidate_all(&self.global.clients);
     }
 

@@ -17,7 +17,7 @@ impl Server {
     /// Gives the latest users and functions to all shards, if those of one have changed.
     pub(crate) fn merge_shared(&mut self) {
         let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else { return };
-        if self.global.has_script() || self.merged == self.shared_state() {
+        if self.global.script.is_paused() || self.merged == self.shared_state() {
             return;
         }
         let latest = self.revisions();

@@ -10,6 +10,7 @@ use super::Server;
 use crate::acl::{Acl, Denial, Occasion, User, denial_error, file, store_user};
 use crate::registry::client::Client;
 use crate::shard::global::Global;
+use crate::shard::script::gauges;
 
 /// The first format in which `FLUSHALL` leaves the reserved key.
 const FORMAT: u8 = 5;
@@ -62,7 +63,7 @@ impl<'a> AclCheck<'a> {
         kind: [&'static str; 2],
         object: &[u8],
     ) {
-        let info = self.global.describe_client(client, self.now);
+        let info = self.global.tracking.describe(client, self.now);
         self.acl.log.note(user, kind, object, &info, self.now);
     }
 }
@@ -111,11 +112,11 @@ impl Server {
         let Self { acl, shards, global, .. } = self;
         acl.read(&shards.first().site.store, &global.config);
         for shard in shards.iter_mut() {
-            shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), global.gauges())));
+            shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), gauges(&global.config))));
         }
         let user = |client: &Client| acl.users().get(&client.user());
         let removed = global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id);
-        let denied = global.channels.subscribers().filter(|(is_pattern, name, client)| {
+        let denied = global.broker.channels().subscribers().filter(|(is_pattern, name, client)| {
             !user(client).is_some_and(|user| user.allows_channel(name, *is_pattern))
         });
         for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {

@@ -21,7 +21,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 impl Shard {
     /// Appends the changes since the last commit to the WAL as one frame, and wakes the links.
     pub(crate) fn commit(&mut self, global: &mut Global) {
-        if global.has_script() {
+        if global.script.is_paused() {
             // All changes of a script are in one frame.
             return;
         }
@@ -162,7 +162,7 @@ impl Shard {
             Effect::Answer(number, outcome) => {
                 match self.requests.wake(number) {
                     Some(task) if !self.site.may_forward() => {
-                        global.notifier(&mut self.site.store).report_served(task, &outcome);
+                        global.broker.notifier(&mut self.site.store).report_served(task, &outcome);
                     }
                     Some(_) => {}
                     None => self.notify_progress(),
@@ -185,8 +185,8 @@ impl Shard {
                 self.free_frames();
             }
             Effect::Publish { channel, payload } => {
-                global.channels.publish(&channel, &payload);
-                self.links.miss_at_unlinked(&channel, &global.channels);
+                global.broker.channels().publish(&channel, &payload);
+                self.links.miss_at_unlinked(&channel, global.broker.channels());
             }
             Effect::Subscribers(name, numbers) => {
                 if let Some(link) = self.links.get_mut(name) {
@@ -205,14 +205,14 @@ impl Shard {
             }
         } else if name.as_str() == READERS {
             self.publish_to_unlinked(global, message.into());
-        } else if self.links.get_mut(name).is_some_and(|link| link.send(message, &global.channels)) {
+        } else if self.links.get_mut(name).is_some_and(|link| link.send(message, global.broker.channels())) {
             self.update_congestion(global);
         }
     }
 
     /// Sets the store's clock, which stands still for a script.
     pub(crate) fn set_time(&mut self, global: &Global) {
-        if !global.has_script() {
+        if !global.script.is_paused() {
             self.site.set_time(now());
         }
     }
@@ -227,8 +227,8 @@ impl Shard {
     pub(crate) fn tick(&mut self, global: &mut Global) {
         self.links.tick(&self.logger);
         self.update_congestion(global);
-        global.update_relay_congestion();
-        if global.has_script() {
+        global.broker.measure_routes();
+        if global.script.is_paused() {
             return;
         }
         if !self.site.is_loading() {
@@ -285,7 +285,7 @@ impl Shard {
 
     /// Removes some expired keys. Returns true if there may be more.
     pub(crate) fn expire(&mut self, global: &mut Global) -> bool {
-        if global.has_script() {
+        if global.script.is_paused() {
             return false;
         }
         let begin = global.latency.begin();
@@ -297,7 +297,7 @@ impl Shard {
 
     /// Saves the next chunk of a snapshot. Returns false if there is none, or enough of them wait for the disk.
     pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
-        if global.has_script() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
+        if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
             return false;
         }
         self.commit(global);

@@ -80,7 +80,7 @@ impl Shard {
     /// Removes keys if more memory is used than allowed. Refuses commands that need memory if none can be removed.
     pub(crate) fn enforce_maxmemory(&mut self, global: &mut Global) {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
-        if global.has_script() || self.site.is_loading() {
+        if global.script.is_paused() || self.site.is_loading() {
             return;
         }
         self.free_lazily();
@@ -175,7 +175,7 @@ impl Shard {
         while begin.elapsed() < TIME_SLICE && !self.holds_eviction(global) {
             for _ in 0..KEYS_PER_CHECK {
                 let Some(name) = self.site.store.evict() else { return Room::Full };
-                global.notifier(&mut self.site.store).notify('e', "evicted", &name);
+                global.broker.notifier(&mut self.site.store).notify('e', "evicted", &name);
                 self.free_lazily();
                 if !self.is_over(global) {
                     return Room::Enough;

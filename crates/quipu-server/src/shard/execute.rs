@@ -24,7 +24,7 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        if !(command.writes && global.events.is_on()) {
+        if !(command.writes && global.broker.events().is_on()) {
             return quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
         }
         self.with_events(global, database, command, args, |site| {
@@ -41,14 +41,14 @@ impl Shard {
         args: &[&[u8]],
         act: impl FnOnce(&mut Site) -> T,
     ) -> T {
-        let before = (command.writes && global.events.is_on()).then(|| {
+        let before = (command.writes && global.broker.events().is_on()).then(|| {
             // The command can replace a key that has just expired.
             self.report_expired(global);
-            global.notifier(&mut self.site.store).observe(database, command, args)
+            global.broker.notifier(&mut self.site.store).observe(database, command, args)
         });
         let result = act(&mut self.site);
         if let Some(before) = before {
-            global.notifier(&mut self.site.store).report(before);
+            global.broker.notifier(&mut self.site.store).report(before);
         }
         result
     }
@@ -85,10 +85,10 @@ impl Shard {
             // The clock was set back, and expired keys have appeared again.
             store.tracking.note_all();
         }
-        if global.events.includes('x') || global.tracking.is_on() {
+        if global.broker.events().includes('x') || global.tracking.is_on() {
             for name in store.keys.expired(since, now) {
                 store.tracking.note(&name);
-                global.notifier(store).notify('x', "expired", &name);
+                global.broker.notifier(store).notify('x', "expired", &name);
             }
             self.invalidate(global, None);
         }

@@ -18,7 +18,7 @@ mod home_health;
 mod publish;
 mod requests;
 pub(crate) mod saves;
-mod script;
+pub(crate) mod script;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

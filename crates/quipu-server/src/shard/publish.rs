@@ -14,18 +14,17 @@ use crate::pubsub::feed::Feed;
 impl Shard {
     /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
     pub(crate) fn publish(&mut self, global: &mut Global, channel: &[u8], payload: &[u8]) -> i64 {
-        let receivers = global.channels.publish(channel, payload);
+        let receivers = global.broker.channels().publish(channel, payload);
         let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
         if global.config.ranges.is_some() {
-            global.relay.send(&message.encode().into(), &[], &global.channels);
-            global.update_relay_congestion();
+            global.broker.relay(&message.encode().into(), &[]);
             // As in Redis Cluster, only receivers at this server count.
             return total(receivers, std::iter::empty());
         }
         if global.config.shared_log.is_some() && !self.site.only_reads() {
-            self.read_replicas.push(message.encode().into(), &global.channels);
+            self.read_replicas.push(message.encode().into(), global.broker.channels());
         }
-        self.links.publish(channel, &message, &global.channels);
+        self.links.publish(channel, &message, global.broker.channels());
         self.update_congestion(global);
         total(receivers, self.links.all().map(|link| link.subscribers.receivers_of(channel)))
     }
@@ -36,10 +35,9 @@ impl Shard {
             let members = self.site.members();
             let linked = self.links.iter().filter_map(|(name, _)| members.get(name.as_str()));
             let linked: Vec<_> = linked.map(|address| SharedLog::direct(address)).collect();
-            global.relay.send(&message, &linked, &global.channels);
-            global.update_relay_congestion();
+            global.broker.relay(&message, &linked);
         } else {
-            self.read_replicas.push(message, &global.channels);
+            self.read_replicas.push(message, global.broker.channels());
             self.update_congestion(global);
         }
     }
@@ -72,12 +70,12 @@ impl Shard {
 
     /// Returns the queues of published messages to servers without a link.
     pub(crate) fn feeds<'a>(&'a self, global: &'a Global) -> impl Iterator<Item = &'a Feed> {
-        std::iter::once(&*self.read_replicas).chain(global.relay.feeds())
+        std::iter::once(&*self.read_replicas).chain(global.broker.feeds())
     }
 
     /// Recomputes the backpressure. Call this whenever a queue of published messages has grown or shrunk.
     pub(crate) fn update_congestion(&self, global: &mut Global) {
-        global.congestion.update(Some(self.range), self.links.pressure().or(self.read_replicas.pressure()));
+        global.broker.note_pressure(self.range, self.links.pressure().or(self.read_replicas.pressure()));
     }
 }
 

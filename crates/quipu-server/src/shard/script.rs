@@ -3,17 +3,25 @@
 //! While a script is paused, the store must not change. Commands on keys wait for its end, or are refused with `BUSY` after a while.
 //! Nothing is committed, and messages of other sites wait.
 
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use quipu_store::{Output, Script};
+use quipu_store::{Gauges, Output, Script};
 
 use crate::clock;
+use crate::config::Config;
 
 /// The errors of commands that a script or a function has kept waiting. Clients know them from Redis.
 const BUSY: [&str; 2] = [
     "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
     "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
 ];
+
+/// Returns the measures for the budgets of scripts.
+pub(crate) fn gauges(config: &Config) -> Gauges {
+    static BEGIN: OnceLock<Instant> = OnceLock::new();
+    Gauges { clock: || BEGIN.get_or_init(clock::instant).elapsed(), allocated: config.allocated }
+}
 
 /// The paused script of a server, if there is one.
 #[derive(Default)]
@@ -36,7 +44,7 @@ impl Running {
 
 impl PausedScript {
     #[inline]
-    pub(crate) const fn is_some(&self) -> bool {
+    pub(crate) const fn is_paused(&self) -> bool {
         self.0.is_some()
     }
 

@@ -87,7 +87,7 @@ impl Page {
 
 fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page) {
     let clients = global.clients.counts();
-    let (dropped, disconnected) = global.channels.losses();
+    let (dropped, disconnected) = global.broker.channels().losses();
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
     let wal_size = shards.sum(|shard| shard.wal.end() - shard.wal.begin());
     let disk_errors = shards.sum(|shard| shard.wal.disk().errors());

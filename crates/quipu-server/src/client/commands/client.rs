@@ -105,7 +105,7 @@ pub(super) fn reply(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::Text(server.global.describe_client(session.client(), server.now())))
+    Ok(Response::Text(server.global.tracking.describe(session.client(), server.now())))
 }
 
 pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
@@ -120,7 +120,7 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
         _ => return Err(SYNTAX.into()),
     }
     let clients = server.global.clients.iter().filter(|client| filter.matches(client));
-    Ok(Response::Text(clients.map(|client| server.global.describe_client(client, server.now())).collect()))
+    Ok(Response::Text(clients.map(|client| server.global.tracking.describe(client, server.now())).collect()))
 }
 
 /// Replies with the number of disconnected clients, or with `OK` if the only argument is an address.

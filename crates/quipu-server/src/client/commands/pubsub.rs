@@ -39,9 +39,9 @@ pub(super) fn publish(server: &mut Server, _: &mut Session, range: u16, args: &[
 /// With the option `DROPPED`, the message lists the channels on which that server has dropped some.
 pub(super) fn relay(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     match args {
-        [channel, payload] => Ok(server.global.channels.publish(channel, payload).into()),
+        [channel, payload] => Ok(server.global.broker.channels().publish(channel, payload).into()),
         [b"", dropped, b"DROPPED"] => {
-            server.global.channels.disconnect_dropped(Signal::decode(dropped));
+            server.global.broker.channels().disconnect_dropped(Signal::decode(dropped));
             Ok(0.into())
         }
         _ => Err(SYNTAX.into()),
@@ -52,16 +52,16 @@ pub(super) fn channels(server: &mut Server, _: &mut Session, patterns: &[&[u8]])
     if patterns.len() > 1 {
         return Err(wrong_subcommand("PUBSUB", "CHANNELS"));
     }
-    let names = server.global.channels.names().map(|(name, _)| name);
+    let names = server.global.broker.channels().names().map(|(name, _)| name);
     Ok(Response::array(names.filter(|name| patterns.iter().all(|pattern| quipu_store::fits(pattern, name)))))
 }
 
 pub(super) fn numsub(server: &mut Server, _: &mut Session, range: u16, names: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
-    let count = |name| shard.subscribers_of(&server.global.channels, name);
+    let count = |name| shard.subscribers_of(server.global.broker.channels(), name);
     Ok(Response::array(names.iter().flat_map(|name| [Response::from(*name), count(name).into()])))
 }
 
 pub(super) fn numpat(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(server.global.channels.patterns().into())
+    Ok(server.global.broker.channels().patterns().into())
 }

@@ -127,8 +127,8 @@ const SETTINGS: &[Setting] = &[
     setting("maxmemory-samples", |server| store(server).eviction.policy().1.to_string(), |server, value| {
         number(value, 1).map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(store.eviction.policy().0, samples)))
     }),
-    setting("notify-keyspace-events", |server| server.global.events.flags(), |server, value| {
-        server.global.events.set(value).then_some(()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
+        server.global.broker.enable_events(value).then_some(()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
     }),
     fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
     setting("protected-mode", |_| "yes".to_owned(), |_, value| {

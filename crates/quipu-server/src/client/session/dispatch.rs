@@ -214,7 +214,7 @@ impl Session {
         shard.invalidate(global, Some(id));
         if !(self.transaction.is_open()
             || self.transaction.is_running()
-            || global.has_script()
+            || global.script.is_paused()
             || command.has(flag::KEEPS_CACHING))
         {
             global.tracking.set_choice(id, false);

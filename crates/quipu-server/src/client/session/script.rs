@@ -18,6 +18,7 @@ use crate::server::handle::ShardMoved;
 use crate::server::users::AclCheck;
 use crate::shard::Shard;
 use crate::shard::global::Global;
+use crate::shard::script::gauges;
 
 /// The time after which a pipeline of scripts lets other clients run.
 const MAX_TURN: Duration = Duration::from_millis(50);
@@ -126,7 +127,7 @@ impl Caller for ScriptClient<'_> {
     }
 
     fn gauges(&self) -> Option<Gauges> {
-        Some(self.global.gauges())
+        Some(gauges(&self.global.config))
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
