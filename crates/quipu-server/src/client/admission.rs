@@ -3,11 +3,13 @@
 use quipu_store::{CommandSpec, ScriptSource, Store, flag};
 use tokio::time::sleep;
 
+use super::commands::Result;
+use super::fan_out::Routed;
 use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
 use crate::server::Server;
-use crate::server::handle::{ServerHandle, ShardMoved};
+use crate::server::handle::ServerHandle;
 use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::tasks::POLL_INTERVAL;
@@ -26,13 +28,8 @@ pub(super) enum Admission {
 /// Decides about a command. The order of the checks is that of Redis.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-pub(super) fn admit(
-    server: &mut Server,
-    session: &Session,
-    range: u16,
-    command: &'static CommandSpec,
-    args: &[&[u8]],
-) -> Result<Admission, ShardMoved> {
+pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
+    let Routed { range, command, args } = call;
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
         return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
@@ -44,7 +41,7 @@ pub(super) fn admit(
     {
         return Ok(Admission::Refuse(error));
     }
-    if let Err(error) = check(server, shard, session, command, args) {
+    if let Err(error) = check(server, shard, session, call) {
         let (shard, global) = server.shard_mut(range)?;
         return Ok(if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(error) });
     }
@@ -61,7 +58,7 @@ pub(super) fn admit(
         || shard.site.is_clock_unverified();
     Ok(if may_pause && is_paused(shard, global, session, command) {
         Admission::Wait
-    } else if global.broker.congestion().is_any() && is_throttled(shard, global, session, command, args) {
+    } else if global.broker.congestion().is_any() && is_throttled(shard, global, session, call) {
         Admission::Throttle
     } else {
         Admission::Run
@@ -71,13 +68,8 @@ pub(super) fn admit(
 /// Makes the checks that all commands have in common, and returns the error of the first that fails.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-fn check(
-    server: &Server,
-    shard: &Shard,
-    session: &Session,
-    command: &CommandSpec,
-    args: &[&[u8]],
-) -> Result<(), String> {
+fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) -> Result<(), String> {
+    let Routed { command, args, .. } = call;
     command.check(&args[1..])?;
     session.check(command)?;
     if command.has_reserved_key(args) {
@@ -119,13 +111,8 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
 
 /// Returns true if a command must [wait](wait_for_room) because it can publish.
 #[cold]
-fn is_throttled(
-    shard: &Shard,
-    global: &Global,
-    session: &Session,
-    command: &CommandSpec,
-    args: &[&[u8]],
-) -> bool {
+fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
+    let Routed { command, args, .. } = call;
     let store = &shard.site.store;
     if command.has(flag::RUNS_QUEUE) {
         session.transaction().commands().any(|(command, args)| may_publish(store, command, args))

@@ -5,13 +5,21 @@ use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_k
 use super::commands::{self, Response, Result};
 use super::session::Session;
 use crate::server::Server;
-use crate::server::handle::ShardMoved;
 use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::slots::slot;
 
 /// The number of bits of a cursor of `SCAN` within a shard. The others are the number of the range.
 const CURSOR: u32 = 32;
+
+/// A call of a known command, with the range to which it was routed.
+#[derive(Clone, Copy)]
+pub(crate) struct Routed<'a> {
+    pub(super) range: u16,
+    pub(super) command: &'static CommandSpec,
+    /// The command's name and its arguments.
+    pub(super) args: &'a [&'a [u8]],
+}
 
 /// Returns the range in which a command runs.
 #[inline]
@@ -69,13 +77,8 @@ pub(super) fn in_each_shard<T>(
 }
 
 /// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in `range`.
-pub(super) fn run(
-    server: &mut Server,
-    session: &mut Session,
-    range: u16,
-    command: &'static CommandSpec,
-    args: &[&[u8]],
-) -> std::result::Result<bool, ShardMoved> {
+pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Result<bool> {
+    let Routed { range, command, args } = call;
     match command.routing {
         Routing::Only => session.out().error(
             "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
@@ -83,7 +86,7 @@ pub(super) fn run(
         Routing::Random => {
             let chosen = random_range(server, session.database()).unwrap_or(range);
             session.use_shard(server, chosen)?;
-            session.run(server, chosen, command, args)?;
+            session.run(server, Routed { range: chosen, ..call });
         }
         Routing::All
             if command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
@@ -96,7 +99,7 @@ pub(super) fn run(
             for range in server.shards.ranges() {
                 let begin = session.out().bytes.len();
                 session.use_shard(server, range)?;
-                session.run(server, range, command, args)?;
+                session.run(server, Routed { range, ..call });
                 // The first error stays, or else the first reply.
                 let out = session.out();
                 if out.error_at(start).is_none() && out.error_at(begin).is_some() {
@@ -108,17 +111,13 @@ pub(super) fn run(
         }
         _ => return Ok(false),
     }
-    session.use_shard(server, range).map(|_| true)
+    session.use_shard(server, range)?;
+    Ok(true)
 }
 
 /// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
-pub(super) fn read_keys(
-    server: &mut Server,
-    session: &mut Session,
-    range: u16,
-    command: &CommandSpec,
-    args: &[&[u8]],
-) -> Option<Result> {
+pub(super) fn read_keys(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Option<Result> {
+    let Routed { range, command, args } = call;
     let database = session.database();
     Some(match command.routing {
         Routing::ByCursor => {

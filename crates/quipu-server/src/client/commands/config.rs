@@ -29,11 +29,7 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
 }
 
 /// Changes settings until one fails, and adds their names and old values to `before`.
-fn change(
-    server: &mut Server,
-    args: &[&[u8]],
-    before: &mut Vec<(String, String)>,
-) -> std::result::Result<(), String> {
+fn change(server: &mut Server, args: &[&[u8]], before: &mut Vec<(String, String)>) -> Result<(), String> {
     let unknown = |name: &str| format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
     let failed = |name: &str, reason: &str| {
         format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
@@ -54,10 +50,7 @@ fn change(
 }
 
 /// Applies the settings of the configuration file that are not flags.
-pub(crate) fn set_all(
-    server: &mut Server,
-    settings: &[(String, String)],
-) -> std::result::Result<(), StartError> {
+pub(crate) fn set_all(server: &mut Server, settings: &[(String, String)]) -> Result<(), StartError> {
     for (name, value) in settings {
         write(server, name, value).map_err(|reason| StartError::Setting(name.clone(), reason))?;
     }

@@ -7,7 +7,7 @@ use quipu_store::Output;
 use crate::net::resp::Writer;
 
 /// The result of a handler. The error is the text of an error reply.
-pub(crate) type Result<T = Response> = std::result::Result<T, Cow<'static, str>>;
+pub(crate) type Result<T = Response, E = Cow<'static, str>> = std::result::Result<T, E>;
 
 pub(super) const OK: Result = Ok(Response::status("OK"));
 

@@ -2,11 +2,11 @@
 
 use quipu_crdt::wire;
 use quipu_site::Site;
-use quipu_store::{CommandSpec, Output, flag, move_home};
+use quipu_store::{Output, flag, move_home};
 
 use super::{Response, Result, array, integer, text, timeout};
 use crate::acl::Occasion;
-use crate::client::fan_out::in_each_shard;
+use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
@@ -88,10 +88,10 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
 pub(crate) fn move_home_unlogged(
     server: &mut Server,
     session: &mut Session,
-    command: &CommandSpec,
-    args: &[&[u8]],
+    call: Routed<'_>,
     error: &str,
 ) -> bool {
+    let Routed { command, args, .. } = call;
     let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
     if !is_move || !error.starts_with("MISCONF the write-ahead log") {
         return false;

@@ -16,9 +16,10 @@ use quipu_store::{
 
 use super::{
     Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory, migration,
-    observe, pubsub, replay, respond, script, sites, tracking, transaction,
+    observe, pubsub, replay, script, sites, tracking, transaction,
 };
 use crate::acl::Catalog;
+use crate::client::fan_out::Routed;
 use crate::client::session::Session;
 use crate::server::Server;
 use Run::{InRange, OnServer};
@@ -59,13 +60,12 @@ pub(crate) fn named(name: &[u8]) -> Option<&'static Spec> {
 }
 
 /// Runs a checked call of one of the server's commands.
-pub(crate) fn run(spec: &Spec, server: &mut Server, session: &mut Session, range: u16, call: &[&[u8]]) {
-    let args = &call[1 + spec.subcommand_args()..];
-    let result = match TABLE.handler(spec).unwrap_or(OnServer(no_handler)) {
+pub(crate) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Result {
+    let args = &call.args[1 + call.command.subcommand_args()..];
+    match TABLE.handler(call.command).unwrap_or(OnServer(no_handler)) {
         OnServer(handler) => handler(server, session, args),
-        InRange(handler) => handler(server, session, range, args),
-    };
-    respond(result, session.out());
+        InRange(handler) => handler(server, session, call.range, args),
+    }
 }
 
 /// The handler of containers. [`Spec::check`] refuses all their calls.

@@ -4,6 +4,7 @@ use quipu_store::Output;
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
+use crate::client::fan_out::Routed;
 use crate::client::session::Session;
 use crate::client::transaction::Queued;
 use crate::cluster::route::CROSS_SLOT;
@@ -124,7 +125,7 @@ fn run_queue(
         } else if let Some(error) = server.deny(session.client(), command, &args, Occasion::Exec) {
             session.out().error(&error);
         } else {
-            session.route(server, range, command, &args)?;
+            session.route(server, Routed { range, command, args: &args })?;
         }
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);

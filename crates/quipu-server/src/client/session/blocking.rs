@@ -3,17 +3,17 @@
 use std::fs::File;
 
 use quipu_site::{Outcome, Place, SEVERAL};
-use quipu_store::{CommandSpec, Database, Output, play};
+use quipu_store::{Database, Output, play};
 
 use super::forward::to_owned;
 use super::{HomeRequest, Session};
-use crate::client::commands;
+use crate::client::commands::{self, Result};
+use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::client::wait_for::WaitFor;
 use crate::clock::now;
 use crate::registry::client::Block;
 use crate::server::Server;
-use crate::server::handle::ShardMoved;
 use crate::shard::Shard;
 
 impl Session {
@@ -21,16 +21,13 @@ impl Session {
     pub(super) fn run_blocking(
         &mut self,
         server: &mut Server,
-        range: u16,
         database: Database,
-        command: &CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
-        let timeout = command.timeout(&args[1..]);
-        let Ok(millis) = timeout.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        call: Routed<'_>,
+    ) -> Result<()> {
+        let Routed { range, command, args } = call;
+        let millis = command.timeout(&args[1..])?;
         if self.place(server.shard(range)?, command, args) == Place::Several {
-            self.out.error(SEVERAL);
-            return Ok(());
+            return Err(SEVERAL.into());
         }
         let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
         let task = self.task(server, key.to_vec(), vec![to_owned(args)], None);

@@ -4,13 +4,12 @@ use quipu_store::{CommandSpec, Database, Output, flag};
 
 use super::Session;
 use crate::client::admission::{Admission, admit};
-use crate::client::commands::{self, sites};
-use crate::client::fan_out;
+use crate::client::commands::{self, Result, sites};
+use crate::client::fan_out::{self, Routed};
 use crate::client::pipeline::{OUTPUT, Stop};
 use crate::clock;
 use crate::registry::client::Client;
 use crate::server::Server;
-use crate::server::handle::ShardMoved;
 
 impl Session {
     /// Executes a command and writes its reply. Fails if the pipeline must not go on with the next one.
@@ -20,9 +19,9 @@ impl Session {
         self.deliver_waiting();
         let start = self.out.bytes.len();
         if !args.is_empty()
-            && let Err(moved) = self.dispatch(server, args)
+            && let Err(error) = self.dispatch(server, args)
         {
-            commands::respond(Err(moved.into()), &mut self.out);
+            self.out.error(&error);
         }
         let yields = match self.stop.take() {
             None => false,
@@ -49,7 +48,7 @@ impl Session {
     /// Chooses the shard of a command, and then refuses, delays, queues or runs it.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<(), ShardMoved> {
+    fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let range = fan_out::choose_range(server, self, args);
         let (shard, global) = self.use_shard(server, range)?;
         global.counters.commands += 1;
@@ -59,11 +58,12 @@ impl Session {
             quipu_store::execute(&mut shard.site.store, Database::STORED, args, &mut self.out);
             return Ok(());
         };
-        match admit(server, self, range, command, args)? {
+        let call = Routed { range, command, args };
+        match admit(server, self, call)? {
             Admission::Wait => self.stop = Some(Stop::Retry(range)),
             Admission::Throttle => self.stop = Some(Stop::Throttle),
             Admission::Refuse(error) => {
-                if !sites::move_home_unlogged(server, self, command, args, &error) {
+                if !sites::move_home_unlogged(server, self, call, &error) {
                     self.refuse(server, command, &error);
                 }
             }
@@ -74,7 +74,7 @@ impl Session {
                 }
                 self.show_state();
             }
-            Admission::Run => self.route(server, range, command, args)?,
+            Admission::Run => self.route(server, call)?,
         }
         Ok(())
     }
@@ -96,35 +96,27 @@ impl Session {
     /// Runs an admitted command in the shards that it concerns.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(in crate::client) fn route(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &'static CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
-        let is_done = server.shards.has_several() && fan_out::run(server, self, range, command, args)?;
-        if is_done { Ok(()) } else { self.run(server, range, command, args) }
+    pub(in crate::client) fn route(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
+        let is_done = server.shards.has_several() && fan_out::run(server, self, call)?;
+        if !is_done {
+            self.run(server, call);
+        }
+        Ok(())
     }
 
     /// Runs an admitted command in the shard of a range, and counts it.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(in crate::client) fn run(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &'static CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
+    pub(in crate::client) fn run(&mut self, server: &mut Server, call: Routed<'_>) {
+        let command = call.command;
         let start = self.out.bytes.len();
         let is_timed = server.command_stats.count(command)
             || server.slow.measures(command.is_quick())
             || server.global.latency.is_on();
         if is_timed || server.global.tracking.is_on() || !server.monitors.is_empty() {
-            self.run_observed(server, range, command, args, is_timed)?;
+            self.run_observed(server, call, is_timed);
         } else {
-            self.perform(server, range, command, args)?;
+            self.perform(server, call);
         }
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.fail(command);
@@ -133,53 +125,42 @@ impl Session {
                 server.command_stats.note_error(error);
             }
         }
-        Ok(())
     }
 
     #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
     #[inline(always)]
-    fn perform(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &'static CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
-        if !command.is_store() {
-            commands::run(command, server, self, range, args);
-        } else if command.is_script() {
-            self.run_script(server, range, command, args)?;
+    fn perform(&mut self, server: &mut Server, call: Routed<'_>) {
+        let result = if !call.command.is_store() {
+            return commands::respond(commands::run(server, self, call), &mut self.out);
+        } else if call.command.is_script() {
+            self.run_script(server, call)
         } else if server.shards.has_several()
-            && let Some(result) = fan_out::read_keys(server, self, range, command, args)
+            && let Some(result) = fan_out::read_keys(server, self, call)
         {
-            commands::respond(result, &mut self.out);
+            return commands::respond(result, &mut self.out);
         } else {
-            self.run_in_store(server, range, command, args)?;
+            self.run_in_store(server, call)
+        };
+        if let Err(error) = result {
+            self.out.error(&error);
         }
-        Ok(())
     }
 
     /// Runs a command of the store here or at its home, or lets it block.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn run_in_store(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
+    fn run_in_store(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
+        let Routed { range, command, args } = call;
         let (shard, global) = server.shard_mut(range)?;
-        let database = shard.site.store.database(self.database);
-        let Ok(database) = database.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        let database = shard.site.store.database(self.database)?;
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
-            return self.run_blocking(server, range, database, command, args);
+            return self.run_blocking(server, database, call);
         }
         if shard.site.may_forward()
             && let Some(place) = self.remote_place(shard, command, args)
         {
-            return self.forward(server, range, place, command, args);
+            return self.forward(server, place, call);
         }
         if !command.writes {
             command.count_lookups(&mut shard.site.store, database, &args[1..]);
@@ -195,22 +176,18 @@ impl Session {
 
     /// Runs a command that is timed, tracked or monitored.
     #[inline(never)]
-    fn run_observed(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &'static CommandSpec,
-        args: &[&[u8]],
-        is_timed: bool,
-    ) -> Result<(), ShardMoved> {
+    fn run_observed(&mut self, server: &mut Server, call: Routed<'_>, is_timed: bool) {
+        let Routed { range, command, args } = call;
         let id = self.client.id;
         let begin = is_timed.then(clock::instant);
-        if command.is_store() {
-            let (shard, global) = server.shard_mut(range)?;
+        if command.is_store()
+            && let Ok((shard, global)) = server.shard_mut(range)
+        {
             shard.track_reads(global, id, self.database, command, args);
         }
-        self.perform(server, range, command, args)?;
-        let (shard, global) = server.shard_mut(range)?;
+        self.perform(server, call);
+        // Without the shard, the reply is an error.
+        let Ok((shard, global)) = server.shard_mut(range) else { return };
         shard.invalidate(global, Some(id));
         if !(self.transaction.is_open()
             || self.transaction.is_running()
@@ -222,7 +199,7 @@ impl Session {
         let now = shard.site.store.now();
         // A script is shown before its commands.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
-            self.show_to_monitors(server, now, command, args);
+            self.show_to_monitors(server, now, call);
         }
         if let Some(took) = begin.map(|begin| begin.elapsed()) {
             server.command_stats.time(command, took);
@@ -231,16 +208,10 @@ impl Session {
             let Client { address, profile, .. } = &*self.client;
             server.slow.note(took, now, address, &profile.name.borrow(), args, command.secrets_from(args));
         }
-        Ok(())
     }
 
-    pub(super) fn show_to_monitors(
-        &self,
-        server: &mut Server,
-        now: u64,
-        command: &CommandSpec,
-        args: &[&[u8]],
-    ) {
+    pub(super) fn show_to_monitors(&self, server: &mut Server, now: u64, call: Routed<'_>) {
+        let Routed { command, args, .. } = call;
         server.monitors.show(now, self.database, &self.client.address, args, command.secrets_from(args));
     }
 }

@@ -1,16 +1,17 @@
 //! Commands that a home runs for the clients of this site.
 
 use quipu_site::{Place, SEVERAL, Task};
-use quipu_store::{CommandSpec, Output, ScriptSource, Store, flag};
+use quipu_store::{CommandSpec, ScriptSource, Store, flag};
 use serde_bytes::ByteBuf;
 
 use super::{HomeRequest, Session};
+use crate::client::commands::Result;
+use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::client::transaction::Queued;
 use crate::client::wait_for::{WaitFor, unreachable_home};
 use crate::clock::now;
 use crate::server::Server;
-use crate::server::handle::ShardMoved;
 use crate::shard::Shard;
 
 /// The stored names of watched keys, each with a digest of its value.
@@ -32,14 +33,8 @@ impl Session {
     }
 
     /// Passes a command to its home.
-    pub(super) fn forward(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        place: Place,
-        command: &CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
+    pub(super) fn forward(&mut self, server: &mut Server, place: Place, call: Routed<'_>) -> Result<()> {
+        let Routed { range, command, args } = call;
         let args = portable(&server.shard(range)?.site.store, command, args);
         self.ask(server, range, place, vec![args], None)
     }
@@ -50,18 +45,16 @@ impl Session {
         server: &mut Server,
         range: u16,
         args: &[&[u8]],
-    ) -> Result<bool, ShardMoved> {
+    ) -> Result<bool> {
         let shard = server.shard(range)?;
         if shard.decides_about_all() {
             return Ok(false);
         }
         if self.transaction.is_running() {
-            self.out.error("ERR this command runs at the home: call it without MULTI");
-        } else {
-            let place = shard.site.place_of(b"", true, true);
-            self.ask(server, range, place, vec![to_owned(args)], None)?;
+            return Err("ERR this command runs at the home: call it without MULTI".into());
         }
-        Ok(true)
+        let place = shard.site.place_of(b"", true, true);
+        self.ask(server, range, place, vec![to_owned(args)], None).map(|()| true)
     }
 
     /// Passes a transaction to the home of its commands and watched keys. Returns false if it runs here.
@@ -70,7 +63,7 @@ impl Session {
         server: &mut Server,
         range: u16,
         queue: &[Queued],
-    ) -> Result<bool, ShardMoved> {
+    ) -> Result<bool> {
         let (shard, global) = server.shard_mut(range)?;
         if !shard.site.may_forward() {
             return Ok(false);
@@ -100,10 +93,9 @@ impl Session {
         }
         if let (Some(name), Place::Home { site, .. }) = (local, &place) {
             let name = name.to_ascii_uppercase();
-            self.out.error(&format!(
-                "EXECABORT {site} decides about these keys, and cannot run {name} for this site"
-            ));
-            return Ok(true);
+            let error =
+                format!("EXECABORT {site} decides about these keys, and cannot run {name} for this site");
+            return Err(error.into());
         }
         let watched = self
             .transaction
@@ -135,23 +127,18 @@ impl Session {
         place: Place,
         commands: Vec<Vec<ByteBuf>>,
         watched: Option<Digests>,
-    ) -> Result<(), ShardMoved> {
-        let Place::Home { key, .. } = place else {
-            self.out.error(SEVERAL);
-            return Ok(());
-        };
+    ) -> Result<()> {
+        let Place::Home { key, .. } = place else { return Err(SEVERAL.into()) };
         let task = self.task(server, key, commands, watched);
         let (shard, _) = server.shard_mut(range)?;
-        match shard.site.has_room_for(&task).then(|| shard.site.ask(task.clone(), now())) {
-            None => self.out.error(Task::NO_ROOM),
-            Some(Ok(number)) => {
-                self.request = Some(HomeRequest { range, number, task });
-                self.stop = Some(Stop::Wait(range, WaitFor::Answer(number), 0));
-                // The link sends the request.
-                shard.notify_progress();
-            }
-            Some(Err(home)) => self.out.error(&unreachable_home(&home)),
+        if !shard.site.has_room_for(&task) {
+            return Err(Task::NO_ROOM.into());
         }
+        let number = shard.site.ask(task.clone(), now()).map_err(|home| unreachable_home(&home))?;
+        self.request = Some(HomeRequest { range, number, task });
+        self.stop = Some(Stop::Wait(range, WaitFor::Answer(number), 0));
+        // The link sends the request.
+        shard.notify_progress();
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store};
 use super::Session;
 use crate::acl::{Acl, Occasion};
 use crate::client::commands;
+use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
@@ -155,30 +156,23 @@ fn ends_turn(time: Duration) -> bool {
 
 impl Session {
     /// Executes a script, or its first part.
-    pub(super) fn run_script(
-        &mut self,
-        server: &mut Server,
-        range: u16,
-        command: &CommandSpec,
-        args: &[&[u8]],
-    ) -> Result<(), ShardMoved> {
-        self.show_to_monitors(server, server.shard(range)?.site.store.now(), command, args);
+    pub(super) fn run_script(&mut self, server: &mut Server, call: Routed<'_>) -> commands::Result<()> {
+        let Routed { range, command, args } = call;
+        self.show_to_monitors(server, server.shard(range)?.site.store.now(), call);
         let (shard, global) = server.shard_mut(range)?;
         if global.config.ranges.is_some() && Script::refuses_cluster(&shard.site.store, command, args[1]) {
-            self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
-            return Ok(());
+            return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
         if shard.site.may_forward()
             && let Some(place) = self.remote_place(shard, command, args)
         {
-            return self.forward(server, range, place, command, args);
+            return self.forward(server, place, call);
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
             shard.has_new_room(global);
         }
-        let script = Script::begin(&mut shard.site.store, command, &args[1..]);
-        let Ok(mut script) = script.inspect_err(|error| self.out.error(error)) else { return Ok(()) };
+        let mut script = Script::begin(&mut shard.site.store, command, &args[1..])?;
         let mut caller = self.caller(server, range)?;
         if self.transaction.is_running() {
             script.run_at_once(&mut caller, &mut self.out);
