@@ -2,22 +2,12 @@
 //!
 //! `RESTORE` reads what Redis since 6.2 and Valkey have dumped. A dump has the simplest forms of Redis 7.0, which can restore it.
 
-use quipu_rdb::{Value, open_dump, read_hll, seal_dump};
+use quipu_rdb::{Value, open_dump, seal_dump};
 
-use crate::format::{LISTS, SCORES, STREAMS};
-use crate::keyspace::put_content;
 use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
-use crate::store::Store;
-use crate::types::hll::commands::add_registers;
-use crate::types::hll::hll_of;
-use crate::types::list::commands::push_elements;
-use crate::types::set::commands::add_members;
-use crate::types::stock::writes::renew_stock;
-use crate::types::stream::PortableStream;
-use crate::types::stream::writes::{new_birth, write_stream};
-use crate::types::string::Rule;
+use crate::store::{Store, Transfer};
 use crate::types::string::writes::write_string;
-use crate::types::zset::writes::write_scores;
+use crate::types::{self, AnyPart};
 
 const BUSY: ErrorReply = ErrorReply::new("BUSYKEY Target key name already exists.");
 const DAMAGED: ErrorReply = ErrorReply::new("ERR DUMP payload version or checksum are wrong");
@@ -30,45 +20,43 @@ const VERSION: u16 = 10;
 pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let mut bytes = Vec::new();
-    put_content(&mut bytes, content, None, &store.history);
+    content.put_rdb(&mut bytes, None, &store.history);
     reply(out, seal_dump(bytes, VERSION))
 }
 
-/// Fails if a value is empty, or some site cannot read its type yet.
-fn check_value(store: &Store, value: &Value) -> Result {
-    match value {
-        Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty() => {
-            Err(MALFORMED)
+/// Generates the functions that pass a whole value to its type.
+macro_rules! transfers {
+    ($($(#[$only:meta])* $kind:ident($content:ident) = $name:literal,)*) => {
+        /// Writes the content that readers see in a part under a key that has no value.
+        pub(super) fn copy_part(store: &mut Store, key: &[u8], part: &AnyPart) {
+            match part {
+                $($(#[$only])* AnyPart::$kind(part) => part.copy_to(store, key),)*
+            }
         }
-        Value::List(_) => store.require(LISTS, "lists"),
-        Value::SortedSet(..) => store.require(SCORES, "sorted sets"),
-        Value::Stream(_) => store.require(STREAMS, "streams"),
-        _ => Ok(()),
-    }
+
+        /// Fails if some site cannot read the type of a value yet.
+        fn check_format(store: &Store, value: &Value) -> Result {
+            $($(#[$only])* types::$content::check_dump(store, value)?;)*
+            Ok(())
+        }
+
+        /// Writes a value under a key without content.
+        fn write_value(store: &mut Store, key: &[u8], value: &Value) {
+            $($(#[$only])* if types::$content::write_dump(store, key, value).is_some() {
+                return;
+            })*
+            if let Value::String(text) = value {
+                write_string(store, key, text, false);
+            }
+        }
+    };
 }
 
-/// Writes a value under a key without content.
-fn write_value(store: &mut Store, key: &[u8], value: &Value) {
-    match value {
-        Value::String(text) => match read_hll(text) {
-            Some(ranks) => add_registers(store, key, &hll_of(&ranks)),
-            None => write_string(store, key, text, false),
-        },
-        Value::List(elements) => push_elements(store, key, false, &elements.iter().collect::<Vec<_>>()),
-        Value::Set(members) => add_members(store, key, &members.iter().collect::<Vec<_>>()),
-        Value::Hash(fields) => {
-            let mut fields = fields.iter();
-            while let (Some(field), Some(value)) = (fields.next(), fields.next()) {
-                store.write_field(key, field, value);
-            }
-            renew_stock(store, key);
-        }
-        Value::SortedSet(members, scores) => {
-            let members = members.iter().zip(scores.iter().copied());
-            write_scores(store, key, Rule::Set, &members.collect::<Vec<_>>());
-        }
-        Value::Stream(stream) => write_stream(store, key, &PortableStream::of_dump(stream, new_birth(store))),
-    }
+types::with_types!(transfers);
+
+/// Returns true for a collection without elements, which Redis does not restore.
+fn is_empty(value: &Value) -> bool {
+    matches!(value, Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty())
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
@@ -83,8 +71,8 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
     // The source of a replay removes expired fields itself.
     let now = if store.replay.is_running() { 0 } else { store.now() };
-    let value = Value::read(content, version, now).ok_or(MALFORMED)?;
-    check_value(store, &value)?;
+    let value = Value::read(content, version, now).filter(|value| !is_empty(value)).ok_or(MALFORMED)?;
+    check_format(store, &value)?;
     store.empty(key);
     let expiry = if is_absolute { span } else { store.now().saturating_add(span) };
     let expiry = store.replay.held(expiry.min(i64::MAX.cast_unsigned()));

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::databases::{SAME, name_in};
+use super::dump::copy_part;
 use crate::collections::block::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
@@ -11,15 +12,9 @@ use crate::protocol::{
     reply, write_map,
 };
 use crate::store::{Store, real_expiry};
-use crate::types::hll::commands::add_registers;
-use crate::types::list::commands::push_elements;
-use crate::types::set::commands::add_members;
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
-use crate::types::stream::writes::write_stream;
-use crate::types::string::Rule;
 use crate::types::string::writes::write_string;
-use crate::types::zset::writes::write_scores;
-use crate::types::{AnyPart, ENTRY, Kind, Typed};
+use crate::types::{ENTRY, Kind, Typed};
 
 pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut removed = 0_i64;
@@ -133,30 +128,6 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     reply(out, ENTRY + key.len() + size)
 }
 
-/// Writes what readers see in a part under a key that has no value.
-fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
-    match part {
-        AnyPart::Hash(fields) => {
-            for (field, scalar) in fields.iter().filter(|(_, scalar)| scalar.is_alive()) {
-                let value = scalar.visible(&store.history).to_bytes().unwrap_or_default();
-                store.write_field(key, field, &value);
-            }
-        }
-        AnyPart::Set(set) => add_members(store, key, &set.names().collect::<Vec<_>>()),
-        AnyPart::Hll(shares) => add_registers(store, key, &shares.union()),
-        AnyPart::SortedSet(set) => {
-            write_scores(store, key, Rule::Set, &set.range(0..usize::MAX).collect::<Vec<_>>());
-        }
-        AnyPart::List(list) => {
-            push_elements(store, key, false, &list.range(0..usize::MAX).collect::<Vec<_>>());
-        }
-        AnyPart::Stream(stream) => write_stream(store, key, &stream.portable()),
-        AnyPart::Ids(_) => {}
-        #[cfg(test)]
-        AnyPart::Notes(notes) => crate::types::tests::write_notes(store, key, notes),
-    }
-}
-
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
 pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     let Some(content) = store.get(from) else { return false };
@@ -171,7 +142,7 @@ pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     };
     if let Some(part) = part {
         store.empty(to);
-        write_part_to(store, to, &part);
+        copy_part(store, to, &part);
     } else {
         let Some(value) = content.visible(&store.history).to_bytes().map(Cow::into_owned) else {
             return false;

@@ -15,6 +15,8 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use quipu_rdb::{mark, put_text};
+
 use super::expiries::NEVER;
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
 use crate::causal::{History, Incarnation};
@@ -267,6 +269,19 @@ impl<'a> Content<'a> {
             Self::SortedSet(scores) => Some(scores),
             Self::List(list) => Some(list),
             Self::Object(object) => object.visible_part().map(|part| &**part),
+        }
+    }
+
+    /// Adds the mark of the type, the key if an RDB file needs it there, and the content as readers see it.
+    pub(crate) fn put_rdb(self, bytes: &mut Vec<u8>, key: Option<&[u8]>, history: &History) {
+        let begin = bytes.len();
+        bytes.push(mark::STRING);
+        if let Some(key) = key {
+            put_text(bytes, key);
+        }
+        match self.visible_part().filter(|part| part.is_visible()) {
+            Some(part) => bytes[begin] = part.put_rdb(bytes, history),
+            None => put_text(bytes, &self.visible(history).to_bytes().unwrap_or_default()),
         }
     }
 

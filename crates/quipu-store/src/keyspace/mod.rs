@@ -4,7 +4,6 @@
 //! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: hidden values beside newer ones.
 //! - `increments.rs`: the short path of counters. `ids.rs`: counters whose increments have ids.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
-//! - `rdb.rs`: content in the encoding of Redis.
 //!
 //! Imports: `causal`, `collections`, `database`, `frame`, `number`, `ordered`, `types`.
 
@@ -15,7 +14,6 @@ mod ids;
 mod increments;
 mod moves;
 mod object;
-mod rdb;
 mod uses;
 
 use std::collections::BTreeSet;
@@ -36,7 +34,6 @@ pub(crate) use expiries::{Expiry, NEVER};
 use ids::CountersWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
-pub(crate) use rdb::put_content;
 pub(crate) use uses::Measure;
 use uses::Uses;
 

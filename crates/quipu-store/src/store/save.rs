@@ -12,7 +12,7 @@ use super::replay::real_expiry;
 use super::scripts::Libraries;
 use crate::causal::History;
 use crate::database::{Databases, RESERVED, key_at};
-use crate::keyspace::{Content, Keyspace, NEVER, put_content};
+use crate::keyspace::{Content, Keyspace, NEVER};
 
 /// The cost of skipping a key that is already written, in bytes of a chunk's limit.
 const SKIPPED: usize = 64;
@@ -98,7 +98,7 @@ impl Save {
         if expiry != NEVER {
             put_expiry(&mut self.bytes, real_expiry(expiry));
         }
-        put_content(&mut self.bytes, content, Some(key_at(name)), history);
+        content.put_rdb(&mut self.bytes, Some(key_at(name)), history);
     }
 }
 

@@ -3,6 +3,7 @@
 //! The short paths of `SET` and `INCR` are here too, because they change the keyspace without a [`Change`].
 
 use quipu_crdt::VersionVector;
+use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::Store;
@@ -14,10 +15,27 @@ use crate::database::{Databases, RESERVED};
 use crate::format::TIMED;
 use crate::keyspace::{Content, Expiry, NEVER, Object};
 use crate::number::Number;
+use crate::protocol::Result;
 use crate::types::stock::is_stock;
 use crate::types::string::Visible;
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Target};
+
+/// The writing of a data type's whole value under a key without content. Each type in the list implements it.
+pub(crate) trait Transfer {
+    /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
+    fn copy_to(&self, store: &mut Store, key: &[u8]);
+
+    /// Fails if a value of `RESTORE` has this type, and some site cannot read that yet.
+    fn check_dump(_: &Store, _: &Value) -> Result {
+        Ok(())
+    }
+
+    /// Writes a value of `RESTORE`. Returns `None` if it has another type.
+    fn write_dump(_: &mut Store, _key: &[u8], _: &Value) -> Option<()> {
+        None
+    }
+}
 
 /// Time before the last expiry for which the times of changes are kept, in milliseconds.
 pub(super) const TIMES: u64 = 600_000;

@@ -28,6 +28,7 @@ pub(crate) mod string;
 pub(crate) mod tests;
 pub(crate) mod zset;
 
+use quipu_rdb::{mark, put_number, put_text};
 use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
@@ -42,21 +43,32 @@ pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
 pub(crate) use stream::{Stream, StreamEntry};
+#[cfg(test)]
+pub(crate) use tests::Notes;
 pub(crate) use zset::SortedSet;
 
-// The types, their content, and the names that `TYPE` replies with. Readers see the first type that has a value. Frames
-// and snapshots contain the place of a type in this list, so a new type goes to the end.
-parts::types! {
-    Hash(Fields) = "hash",
-    Set(Members) = "set",
-    Hll(HllShares) = "string",
-    SortedSet(SortedSet) = "zset",
-    List(List) = "list",
-    Stream(Stream) = "stream",
-    Ids(Ids) = "string",
-    #[cfg(test)]
-    Notes(tests::Notes) = "notes",
+/// Passes the list of types to a macro: each with its content, and the name that `TYPE` replies with.
+///
+/// Readers see the first type that has a value. Frames and snapshots contain the place of a type in this
+/// list, so a new type goes to the end.
+macro_rules! with_types {
+    ($generate:path) => {
+        $generate! {
+            Hash(Fields) = "hash",
+            Set(Members) = "set",
+            Hll(HllShares) = "string",
+            SortedSet(SortedSet) = "zset",
+            List(List) = "list",
+            Stream(Stream) = "stream",
+            Ids(Ids) = "string",
+            #[cfg(test)]
+            Notes(Notes) = "notes",
+        }
+    };
 }
+pub(crate) use with_types;
+
+with_types!(parts::types);
 
 /// Estimated size of a key, a field or a member in memory, without its name and its value, in bytes.
 pub(crate) const ENTRY: usize = 40;
@@ -72,6 +84,15 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
 fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
     let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| (samples + 1, sum + size as u128));
     usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
+}
+
+/// Adds texts after their number, in the encoding of Redis.
+fn put_texts<'a>(bytes: &mut Vec<u8>, texts: impl Iterator<Item = &'a [u8]>) {
+    let texts: Vec<_> = texts.collect();
+    put_number(bytes, texts.len() as u64);
+    for text in texts {
+        put_text(bytes, text);
+    }
 }
 
 /// Returns true if the other store of a merge knows more changes of a dot's incarnation, and so has its newer state.
@@ -157,6 +178,13 @@ pub(crate) trait Part: Container {
 
     /// Returns the representation that Redis would choose with its default settings.
     fn encoding(&self, history: &History) -> &'static str;
+
+    /// Adds the content in the simplest encoding of Redis 7.0, for `DUMP` and `SAVE`, and returns the mark of
+    /// that encoding. The default, for a type that Redis lacks, is an empty string.
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        put_text(bytes, b"");
+        mark::STRING
+    }
 
     /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
     fn memory(&self, history: &History, samples: usize) -> usize;

@@ -14,6 +14,7 @@ use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
+use crate::store::Transfer;
 use crate::testing::{id, pass, say, store};
 use crate::{Receipt, Reply, Store};
 
@@ -38,11 +39,13 @@ impl Notes {
     }
 }
 
-/// The command of the type.
-pub(crate) fn write_notes(store: &mut Store, key: &[u8], notes: &Notes) {
-    notes.iter().for_each(|(_, note)| write(store, key, note));
+impl Transfer for Notes {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        self.iter().for_each(|(_, note)| write(store, key, note));
+    }
 }
 
+/// The command of the type.
 fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     let change = AnyChange::Notes(NoteChange::Write(Bytes::new(note)));
     store.change(&Change::Part { key: Bytes::new(key), change });

@@ -2,10 +2,13 @@
 
 use std::borrow::Cow;
 
+use crate::types::stock::writes::renew_stock;
+use quipu_rdb::Value;
+
 use super::Fields;
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
-use crate::store::Store;
+use crate::store::{Store, Transfer};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Visible;
 use crate::types::{Change, Target};
@@ -163,4 +166,23 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
     let at = Target::field(key, field);
     let total = total_after(store, at, &by);
     store.change(&Change::Increment { at, total, by });
+}
+
+impl Transfer for Fields {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        for (field, scalar) in self.iter().filter(|(_, scalar)| scalar.is_alive()) {
+            let value = scalar.visible(&store.history).to_bytes().unwrap_or_default();
+            store.write_field(key, field, &value);
+        }
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::Hash(texts) = value else { return None };
+        let mut texts = texts.iter();
+        while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
+            store.write_field(key, field, value);
+        }
+        renew_stock(store, key);
+        Some(())
+    }
 }

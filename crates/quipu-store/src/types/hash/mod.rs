@@ -6,6 +6,7 @@ pub(crate) mod commands;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use quipu_rdb::{mark, put_number, put_text};
 use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
@@ -190,6 +191,16 @@ impl Part for Fields {
         let is_small = self.len() <= max
             && self.pairs(history).all(|(name, value)| name.len().max(value.len()) <= longest);
         if is_small { "listpack" } else { "hashtable" }
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, history: &History) -> u8 {
+        let pairs: Vec<_> = self.pairs(history).collect();
+        put_number(bytes, pairs.len() as u64);
+        for (name, value) in pairs {
+            put_text(bytes, name);
+            put_text(bytes, &value);
+        }
+        mark::HASH
     }
 
     fn memory(&self, history: &History, samples: usize) -> usize {

@@ -1,14 +1,14 @@
 //! `HyperLogLog`: estimates the number of distinct elements. Merging the HLLs of all sites adds no error.
 
 use quipu_crdt::{Lattice, wire};
-use quipu_rdb::{hash_for_hll, read_hll};
+use quipu_rdb::{Value, hash_for_hll, read_hll};
 use serde_bytes::Bytes;
 
 use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
-use crate::store::Store;
+use crate::store::{Store, Transfer};
 use crate::types::{Change, Kind};
 
 const WRONG_TYPE: ErrorReply = ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
@@ -96,6 +96,18 @@ pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     let registers = wire::encode(registers);
     store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });
+}
+
+impl Transfer for HllShares {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        add_registers(store, key, &self.union());
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::String(text) = value else { return None };
+        add_registers(store, key, &hll_of(&read_hll(text)?));
+        Some(())
+    }
 }
 
 #[cfg(test)]

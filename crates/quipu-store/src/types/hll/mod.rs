@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use quipu_crdt::{HyperLogLog, Lattice, wire};
-use quipu_rdb::write_hll;
+use quipu_rdb::{mark, put_text, write_hll};
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
@@ -143,6 +143,11 @@ impl Part for HllShares {
 
     fn encoding(&self, _: &History) -> &'static str {
         "raw"
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        put_text(bytes, &self.to_bytes());
+        mark::STRING
     }
 
     fn memory(&self, _: &History, _: usize) -> usize {

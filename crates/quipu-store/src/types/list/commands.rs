@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::position::{Position, Step, mark_of};
@@ -14,7 +15,7 @@ use crate::protocol::{
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
     unlimited,
 };
-use crate::store::Store;
+use crate::store::{Store, Transfer};
 use crate::types::{AnyChange, Change};
 
 const ZERO_RANK: ErrorReply = ErrorReply::new(
@@ -316,4 +317,20 @@ fn next_step(store: &Store) -> (u32, i64) {
 
 fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
     Change::Part { key: Bytes::new(key), change: AnyChange::List(change) }
+}
+
+impl Transfer for List {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        push_elements(store, key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
+    }
+
+    fn check_dump(store: &Store, value: &Value) -> Result {
+        if matches!(value, Value::List(_)) { store.require(LISTS, "lists") } else { Ok(()) }
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::List(elements) = value else { return None };
+        push_elements(store, key, false, &elements.iter().collect::<Vec<_>>());
+        Some(())
+    }
 }

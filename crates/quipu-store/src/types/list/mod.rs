@@ -9,11 +9,12 @@ pub(crate) mod position;
 
 use std::ops::Range;
 
+use quipu_rdb::mark;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
+use super::{ApplyContext, ENTRY, Older, Part, extrapolate, put_texts};
 use crate::causal::{Author, History};
 use crate::collections::Sequence;
 use crate::collections::chunk::{Element, Write};
@@ -147,6 +148,11 @@ impl Part for List {
 
     fn encoding(&self, _: &History) -> &'static str {
         "quicklist"
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        put_texts(bytes, self.range(0..usize::MAX));
+        mark::LIST
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

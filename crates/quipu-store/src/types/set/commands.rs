@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::Members;
@@ -10,7 +11,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
-use crate::store::Store;
+use crate::store::{Store, Transfer};
 use crate::types::{Change, distinct};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
@@ -217,4 +218,16 @@ pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     let members = members.iter().map(|member| Bytes::new(member)).collect();
     store.change(&Change::Remove { key: Bytes::new(key), members });
+}
+
+impl Transfer for Members {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        add_members(store, key, &self.names().collect::<Vec<_>>());
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::Set(members) = value else { return None };
+        add_members(store, key, &members.iter().collect::<Vec<_>>());
+        Some(())
+    }
 }

@@ -6,12 +6,13 @@ pub(crate) mod commands;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use quipu_rdb::mark;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
+use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate, put_texts};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::{ENTRIES, OVERHEAD, Origin, Packed};
 use crate::collections::{Block, Container, Either, Table};
@@ -312,6 +313,11 @@ impl Part for Members {
         let is_small =
             self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
         if is_small { "intset" } else { "hashtable" }
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        put_texts(bytes, self.names());
+        mark::SET
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

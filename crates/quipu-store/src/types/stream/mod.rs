@@ -22,6 +22,7 @@ mod portable;
 mod snapshot;
 pub(crate) mod writes;
 
+use quipu_rdb::mark;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
@@ -37,7 +38,6 @@ use authors::Authors;
 use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
-pub(crate) use portable::PortableStream;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
 pub(crate) const STREAM_NODE: usize = 100;
@@ -347,6 +347,11 @@ impl Part for Stream {
 
     fn encoding(&self, _: &History) -> &'static str {
         "stream"
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        self.dumped().write_to(bytes);
+        mark::STREAM_2
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

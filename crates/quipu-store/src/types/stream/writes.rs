@@ -1,12 +1,15 @@
 //! Writing streams.
 
+use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
-use super::StreamChange;
 use super::groups::{GroupChange, GroupProgress};
 use super::id::{Id, site_mark};
 use super::portable::PortableStream;
-use crate::store::Store;
+use super::{Stream, StreamChange};
+use crate::format::STREAMS;
+use crate::protocol::Result;
+use crate::store::{Store, Transfer};
 use crate::types::{AnyChange, Change};
 
 /// Adds an entry: names and values by turns.
@@ -47,7 +50,7 @@ pub(crate) fn mark_of_ids(store: &Store) -> u64 {
 }
 
 /// Writes a whole stream under a key without content.
-pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
+fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
     let mut numbers = vec![store.last_number()];
     for (id, texts) in &stream.entries {
         add_entry(store, key, *id, texts);
@@ -75,5 +78,21 @@ pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStrea
             let take = GroupChange::Take { consumer: Bytes::new(consumer), time, entries, progress: None };
             change_group(store, key, group.name, group.birth, take);
         }
+    }
+}
+
+impl Transfer for Stream {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        write_stream(store, key, &self.portable());
+    }
+
+    fn check_dump(store: &Store, value: &Value) -> Result {
+        if matches!(value, Value::Stream(_)) { store.require(STREAMS, "streams") } else { Ok(()) }
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::Stream(stream) = value else { return None };
+        write_stream(store, key, &PortableStream::of_dump(stream, new_birth(store)));
+        Some(())
     }
 }

@@ -15,6 +15,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use quipu_crdt::ReplicaId;
+use quipu_rdb::{mark, put_number, put_text};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
@@ -272,6 +273,16 @@ impl Part for SortedSet {
 
     fn encoding(&self, _: &History) -> &'static str {
         if self.is_small() { "listpack" } else { "skiplist" }
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        let members: Vec<_> = self.range(0..usize::MAX).collect();
+        put_number(bytes, members.len() as u64);
+        for (member, score) in members {
+            put_text(bytes, member);
+            bytes.extend(score.to_le_bytes());
+        }
+        mark::SCORES
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

@@ -3,12 +3,15 @@
 //! A change that replaces or removes members does not list the increments of other incarnations in them. A change before it removes these
 //! increments, if there are any.
 
+use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{ScoreChange, SortedSet};
+use crate::format::SCORES;
 use crate::keyspace::Content;
 use crate::number::Number;
-use crate::store::{FoldedSum, Store};
+use crate::protocol::Result;
+use crate::store::{FoldedSum, Store, Transfer};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change};
 
@@ -77,4 +80,20 @@ fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item =
     let Some(content) = store.keys.content(key) else { return };
     let increments = store.sums().in_members(content, members.map(|member| -> &[u8] { member }));
     store.free_scores(key, &increments);
+}
+
+impl Transfer for SortedSet {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        write_scores(store, key, Rule::Set, &self.range(0..usize::MAX).collect::<Vec<_>>());
+    }
+
+    fn check_dump(store: &Store, value: &Value) -> Result {
+        if matches!(value, Value::SortedSet(..)) { store.require(SCORES, "sorted sets") } else { Ok(()) }
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let Value::SortedSet(members, scores) = value else { return None };
+        write_scores(store, key, Rule::Set, &members.iter().zip(scores.iter().copied()).collect::<Vec<_>>());
+        Some(())
+    }
 }

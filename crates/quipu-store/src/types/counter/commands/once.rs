@@ -11,10 +11,10 @@ use crate::format::IDS;
 use crate::keyspace::Object;
 use crate::number::parse_integer;
 use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
-use crate::store::Store;
+use crate::store::{Store, Transfer};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::string::writes::claim;
-use crate::types::{AnyChange, Change, Kind, Target};
+use crate::types::{AnyChange, Change, Ids, Kind, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -90,4 +90,9 @@ fn parse_position(text: &[u8]) -> Result<SourcePosition> {
     let position = parts.next().flatten().zip(parts.next().unwrap_or(Some(0)));
     position
         .ok_or(ErrorReply::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
+}
+
+impl Transfer for Ids {
+    /// Readers never see the ids, so a copy has none.
+    fn copy_to(&self, _: &mut Store, _: &[u8]) {}
 }
