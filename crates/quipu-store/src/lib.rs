@@ -103,7 +103,7 @@ pub use number::parse_integer;
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};
 pub use replay::{FIELD_TTLS, PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
-pub use script::{Caller, DirectCaller, Gauges, Script, run_function_command};
+pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, EvictionOrder, EvictionPool, Forced, HomeMap, LoadedSnapshot, Lookups, Outbox,

@@ -3,6 +3,7 @@
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
+use quipu_store::host_commands::{FUNCTION, PUBLISH};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, play,
@@ -209,7 +210,7 @@ impl TaskCaller<'_> {
                 }
             }
             Some(command) => self.call(command, args, out),
-            None if args.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
+            None if FUNCTION.is_called_by(args) => {
                 run_function_command(self.scope.store, &args[1..], out);
             }
             None if self.call_other(args, out) => {}
@@ -278,8 +279,8 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        let [name, channel, payload] = args else { return false };
-        let is_publish = name.eq_ignore_ascii_case(b"publish");
+        let [_, channel, payload] = args else { return false };
+        let is_publish = PUBLISH.is_called_by(args);
         if is_publish {
             match self.admit(args) {
                 Err(problem) => out.error(&problem),

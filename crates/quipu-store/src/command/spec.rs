@@ -327,6 +327,11 @@ impl CommandSpec {
         self.has(flag::PUBSUB) && self.writes
     }
 
+    /// Returns true if a call begins with the command's name.
+    pub fn is_called_by(&self, call: &[&[u8]]) -> bool {
+        call.first().is_some_and(|name| is(name, self.name))
+    }
+
     /// Returns true if the command can be called with this many arguments, including the name.
     #[inline]
     pub const fn takes(&self, length: usize) -> bool {

@@ -6,17 +6,17 @@ use std::time::Duration;
 use quipu_lua::{Call, Error, Host, Value, general};
 use smallvec::SmallVec;
 
+use super::host_commands::{IN_SCRIPTS, PUBLISH, WRONG_NUMBER};
 use super::library::{Function, NOT_LOADING, coded_error};
 use super::registry::Registry;
 use super::replies::LuaReply;
 use super::{Caller, Gauges};
 use crate::command::CommandSpec;
 use crate::database::RESERVED;
-use crate::protocol::{Output, ToReply};
+use crate::protocol::Output;
 use crate::store::scripts::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
-const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
 const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
 const ALWAYS_REPLICATED: &str =
@@ -128,7 +128,7 @@ impl<'a> Context<'a> {
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
         let command = CommandSpec::find(args);
-        let publishes = command.is_none() && args[0].eq_ignore_ascii_case(b"publish");
+        let publishes = command.is_none() && PUBLISH.is_called_by(args);
         let max = self.caller.store().scripts.max_memory().unwrap_or(usize::MAX);
         let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
@@ -183,30 +183,19 @@ impl<'a> Context<'a> {
     }
 
     fn execute_other(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        let name = args[0].to_ascii_lowercase();
-        if !matches!(&*name, b"time" | b"ping" | b"echo" | b"select") {
+        let Some((command, answer)) = IN_SCRIPTS.iter().find(|(command, _)| command.is_called_by(args))
+        else {
             if !self.caller.call_other(args, out) {
                 out.error("ERR Unknown Redis command called from script");
             }
             return;
-        }
+        };
         if let Err(error) = self.caller.admit(args) {
-            return out.error(&error);
-        }
-        match (&*name, args) {
-            (b"time", [_]) => {
-                let now = self.caller.store().now();
-                ((now / 1000).to_string(), (now % 1000 * 1000).to_string()).write_to(out);
-            }
-            (b"ping", [_]) => out.status("PONG"),
-            (b"ping" | b"echo", [_, text]) => out.bulk(text),
-            (b"select", [_, database]) if *database == self.caller.database().to_string().as_bytes() => {
-                out.status("OK");
-            }
-            (b"select", [_, _]) => {
-                out.error("ERR a script cannot select another database than that of its client");
-            }
-            _ => out.error(WRONG_NUMBER),
+            out.error(&error);
+        } else if !command.takes(args.len()) {
+            out.error(WRONG_NUMBER);
+        } else if let Err(error) = answer(self.caller, &args[1..], out) {
+            out.error(&error.to_string());
         }
     }
 

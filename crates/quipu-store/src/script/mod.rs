@@ -7,7 +7,7 @@
 //! settings of the libraries. So one interpreter serves all stores of a thread.
 //!
 //! - `engine.rs`: the interpreter. `library.rs`: the table `redis`. `context.rs`: its functions that need the store.
-//! - `replies.rs`: replies as values of Lua, and back.
+//! - `replies.rs`: replies as values of Lua, and back. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
 //!
 //! Imports: `command`, `database`, `number`, `protocol`, `revisions`, `store`.
@@ -15,6 +15,7 @@
 mod context;
 mod engine;
 mod functions;
+pub mod host_commands;
 mod library;
 mod registry;
 mod replies;

@@ -4,10 +4,11 @@ use std::sync::LazyLock;
 
 use quipu_store::Routing::{All, Only, Previous};
 use quipu_store::flag::{
-    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_SCRIPTS, CONTAINER, DENY_OOM, FAST, Flags,
-    KEEPS_CACHING, LOADING, MAY_REPLICATE, NEEDS_CLOCK, NEEDS_DATA, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI,
-    NO_QUEUE, NO_REPLY, NO_SCRIPT, PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WRITE,
+    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, CONTAINER, DENY_OOM, FAST, Flags, KEEPS_CACHING,
+    LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE, NO_REPLY, NO_SCRIPT, PUBSUB,
+    RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WRITE,
 };
+use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SELECT, TIME};
 use quipu_store::key_spec::INSPECTS;
 use quipu_store::{
     COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
@@ -104,7 +105,7 @@ const SCRIPTS: &[(Spec, Run)] = &[
     (Spec::new("script|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a script that has not written"), OnServer(script::kill::<false>)),
     (Spec::new("script|load", 3, NO_SCRIPT | STALE).routing(All).doc("script", "Loads a script for EVALSHA"), InRange(script::load)),
     (Spec::help("script|help"), OnServer(|_, session, _| help("script", session))),
-    (Spec::container("function").doc("", "Function libraries"), OnServer(no_handler)),
+    (FUNCTION, OnServer(no_handler)),
     (Spec::new("function|delete", 3, WRITE | NO_SCRIPT).routing(All).home().doc("library", "Removes a library"), InRange(|server, session, range, args| script::function("delete", server, session, range, args))),
     (Spec::new("function|dump", 2, NO_SCRIPT).doc("", "Serializes all libraries"), InRange(|server, session, range, args| script::function("dump", server, session, range, args))),
     (Spec::new("function|flush", -2, WRITE | NO_SCRIPT).routing(All).home().doc("[ASYNC|SYNC]", "Removes all libraries"), InRange(|server, session, range, args| script::function("flush", server, session, range, args))),
@@ -134,8 +135,7 @@ const PUB_SUB: &[(Spec, Run)] = &[
     (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::Patterns)
         .doc("pattern...", "Joins channels by pattern"), InRange(pubsub::subscribe::<true>)),
     (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), InRange(pubsub::unsubscribe::<true>)),
-    (Spec::new("publish", 3, PUBSUB | ANY_STATE | FAST | MAY_REPLICATE).channels(ChannelArgs::First)
-        .doc("channel message", "Sends a message to all sites"), InRange(pubsub::publish)),
+    (PUBLISH, InRange(pubsub::publish)),
     (Spec::container("pubsub").doc("", "The state of Pub/Sub"), OnServer(no_handler)),
     (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"), OnServer(pubsub::channels)),
     (Spec::new("pubsub|numpat", 2, PUBSUB | ANY_STATE).doc("", "Counts the patterns"), OnServer(pubsub::numpat)),
@@ -145,11 +145,11 @@ const PUB_SUB: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const CONNECTIONS: &[(Spec, Run)] = &[
-    (Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS).doc("[message]", "Tests the connection"), OnServer(connection::ping)),
-    (Spec::new("echo", 2, ANY_STATE | FAST | BESIDE_SCRIPTS).doc("message", "Repeats a message"), OnServer(connection::echo)),
+    (PING, OnServer(connection::ping)),
+    (ECHO, OnServer(connection::echo)),
     (Spec::new("hello", -1, SESSION | NO_AUTH).secrets_after(2, "auth").doc("[protocol [AUTH user password] [SETNAME name]]", "Chooses the protocol"), OnServer(connection::hello)),
     (Spec::new("auth", -2, SESSION | NO_AUTH).secrets_after(0, "auth").doc("[user] password", "Logs in"), OnServer(connection::auth)),
-    (Spec::new("select", 2, ANY_STATE | FAST).doc("database", "Chooses a database"), InRange(connection::select)),
+    (SELECT, InRange(connection::select)),
     (Spec::new("reset", 1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Clears the connection's state"), OnServer(connection::reset)),
     (Spec::new("quit", -1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Disconnects"), OnServer(connection::quit)),
     (Spec::new("readonly", 1, ANY_STATE | FAST).doc("", "Reads at this site, not at the home"), OnServer(connection::readonly)),
@@ -224,7 +224,7 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("memory|stats", 2, 0).doc("", "Itemizes memory use"), InRange(memory::stats)),
     (Spec::help("memory|help"), OnServer(|_, session, _| help("memory", session))),
     (Spec::new("role", 1, CONTROL | FAST).also_in(&["admin", "dangerous"]).doc("", "Shows whether a Redis is followed"), InRange(migration::role)),
-    (Spec::new("time", 1, ANY_STATE | FAST | NEEDS_CLOCK).doc("", "Reads the clock"), InRange(connection::time)),
+    (TIME, InRange(connection::time)),
     (Spec::container("slowlog").doc("", "Slow commands"), OnServer(no_handler)),
     (Spec::new("slowlog|get", -2, OPERATOR | ANY_STATE).doc("[count]", "Lists slow commands"), OnServer(observe::slowlog_get)),
     (Spec::new("slowlog|len", 2, OPERATOR | ANY_STATE).doc("", "Counts slow commands"), OnServer(observe::slowlog_len)),

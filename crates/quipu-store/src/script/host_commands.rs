@@ -1,0 +1,53 @@
+//! The server's commands that also run in scripts, or at a home. The server's table has these same entries.
+
+use super::Caller;
+use crate::command::flag::{
+    ALLOW_SUBSCRIBED, BESIDE_SCRIPTS, FAST, LOADING, MAY_REPLICATE, NEEDS_CLOCK, NEEDS_DATA, PUBSUB, STALE,
+};
+use crate::command::{ChannelArgs, CommandSpec as Spec};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, Status, reply};
+
+/// The entry of `PING`.
+pub const PING: Spec = Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS)
+    .doc("[message]", "Tests the connection");
+/// The entry of `ECHO`.
+pub const ECHO: Spec =
+    Spec::new("echo", 2, LOADING | STALE | FAST | BESIDE_SCRIPTS).doc("message", "Repeats a message");
+/// The entry of `SELECT`.
+pub const SELECT: Spec = Spec::new("select", 2, LOADING | STALE | FAST).doc("database", "Chooses a database");
+/// The entry of `TIME`.
+pub const TIME: Spec = Spec::new("time", 1, LOADING | STALE | FAST | NEEDS_CLOCK).doc("", "Reads the clock");
+/// The entry of `PUBLISH`, which a script leaves to its [caller](Caller::call_other).
+pub const PUBLISH: Spec = Spec::new("publish", 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE)
+    .channels(ChannelArgs::First)
+    .doc("channel message", "Sends a message to all sites");
+/// The entry of `FUNCTION`, which changes the libraries at the home.
+pub const FUNCTION: Spec = Spec::container("function").doc("", "Function libraries");
+
+pub(super) const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
+
+type Answer = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
+
+/// The commands that a script answers itself.
+pub(super) static IN_SCRIPTS: [(Spec, Answer); 4] =
+    [(PING, ping), (ECHO, |_, args, out| reply(out, args[0])), (SELECT, select), (TIME, time)];
+
+fn ping(_: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
+    match args {
+        [] => reply(out, Status("PONG")),
+        [message] => reply(out, *message),
+        _ => Err(ErrorReply::new(WRONG_NUMBER)),
+    }
+}
+
+fn select(caller: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
+    if args[0] != caller.database().to_string().as_bytes() {
+        return Err(ErrorReply::new("ERR a script cannot select another database than that of its client"));
+    }
+    reply(out, OK)
+}
+
+fn time(caller: &mut dyn Caller, _: Args<'_>, out: &mut dyn Output) -> Result {
+    let now = caller.store().now();
+    reply(out, ((now / 1000).to_string(), (now % 1000 * 1000).to_string()))
+}
