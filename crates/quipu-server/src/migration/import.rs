@@ -12,13 +12,37 @@ use std::thread::park_timeout;
 use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
-use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
+use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply, ScriptSource};
 
 use super::pipe::Pipe;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
 use crate::clock;
 use crate::slots::slot;
+
+/// The treatment of a command of the source that is not about keys.
+#[derive(Clone, Copy)]
+enum Treatment {
+    Select,
+    ChangesDatabase,
+    ChangesAllDatabases,
+    LoadsCode,
+    Publishes,
+    Ignored,
+}
+
+const TREATMENTS: [(&str, Treatment); 10] = [
+    ("select", Treatment::Select),
+    ("flushdb", Treatment::ChangesDatabase),
+    ("flushall", Treatment::ChangesAllDatabases),
+    ("swapdb", Treatment::ChangesAllDatabases),
+    ("function", Treatment::LoadsCode),
+    ("script", Treatment::LoadsCode),
+    ("publish", Treatment::Publishes),
+    ("spublish", Treatment::Ignored),
+    ("ping", Treatment::Ignored),
+    ("replconf", Treatment::Ignored),
+];
 
 /// Maximum number of commands without a reply, and of their bytes.
 const MAX_COMMANDS: usize = 5000;
@@ -419,32 +443,35 @@ impl Import {
         let key = keys.get(destination(command, keys.len())).copied().unwrap_or_default();
         let key_start = &key[..key.len().min(MAX_NAME)];
         let label = || [&name.to_ascii_uppercase()[..], b" ", key_start].concat().trim_ascii_end().to_vec();
-        match &name[..] {
-            b"select" => {
+        let is_eval = command.is_some_and(|command| {
+            command.writes && matches!(command.script, Some(ScriptSource::Text | ScriptSource::Hash))
+        });
+        match TREATMENTS.iter().find(|(known, _)| name == known.as_bytes()).map(|(_, treatment)| treatment) {
+            Some(Treatment::Select) => {
                 let number = args.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
                 self.database = number.unwrap_or(u64::MAX);
                 Ok(())
             }
-            b"flushall" | b"flushdb" | b"swapdb" if self.keeps_databases => {
+            Some(Treatment::ChangesDatabase | Treatment::ChangesAllDatabases) if self.keeps_databases => {
                 if self.takes(b"") {
                     self.leave_out("it would change the server's other keys", &label());
                 }
                 Ok(())
             }
             // No key is in that database.
-            b"flushdb" if self.database >= DATABASES as u64 => Ok(()),
-            b"flushall" | b"swapdb" => self.send_to(0, args, Pending::Command(label())),
-            b"function" | b"script" => self.send(args, Pending::Command(label())),
+            Some(Treatment::ChangesDatabase) if self.database >= DATABASES as u64 => Ok(()),
+            Some(Treatment::ChangesAllDatabases) => self.send_to(0, args, Pending::Command(label())),
+            Some(Treatment::LoadsCode) => self.send(args, Pending::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
-            b"publish" if args.len() == 3 && self.takes(args[1]) => {
+            Some(Treatment::Publishes) if args.len() == 3 && self.takes(args[1]) => {
                 self.send(args, Pending::Command(label()))
             }
             // These change no data.
-            b"ping" | b"replconf" | b"publish" | b"spublish" => Ok(()),
+            Some(Treatment::Publishes | Treatment::Ignored) => Ok(()),
             _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
             _ if !self.has_database(self.database, key) => Ok(()),
-            b"eval" | b"evalsha" if !self.takes(key) => Ok(()),
-            b"eval" | b"evalsha" => self.send_plain(self.database, args, Pending::Command(label())),
+            _ if is_eval && !self.takes(key) => Ok(()),
+            _ if is_eval => self.send_plain(self.database, args, Pending::Command(label())),
             _ => self.send_to(self.database, args, Pending::Command(label())),
         }
     }

@@ -7,12 +7,36 @@ use std::io::{self, Read};
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::Writer;
-use quipu_store::{FORMAT, Output, Replies, Reply, Store};
+use quipu_store::{FORMAT, Output, Replies, Reply, Script, Store, run_function_command};
 
 use crate::clock;
 
 /// Size of the chunks in which the result is read, in bytes.
 const CHUNK: usize = 128 << 10;
+
+type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), String>;
+
+/// The server's commands that an import sends.
+const COMMANDS: [(&str, Emulation); 7] = [
+    ("quipu.replay", Scratch::replay),
+    ("script", Scratch::script),
+    ("select", |scratch, args, _| {
+        scratch.database = args.first().map_or(usize::MAX, |arg| number(arg));
+        Ok(())
+    }),
+    ("function", |scratch, args, out| {
+        run_function_command(&mut scratch.store, args, out);
+        Ok(())
+    }),
+    ("multi", |_, _, _| Ok(())),
+    ("exec", |_, _, _| Ok(())),
+    ("publish", |_, _, _| Ok(())),
+];
+
+/// Parses the number of a database. No database has the number of an invalid one.
+fn number(arg: &[u8]) -> usize {
+    String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX)
+}
 
 /// The store. It understands the commands that an import sends to a server.
 pub(super) struct Scratch {
@@ -43,26 +67,32 @@ impl Scratch {
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
-        let database = |arg| String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX);
-        match (&args[0].to_ascii_lowercase()[..], &args[1..]) {
-            (b"quipu.replay", [number, args @ ..]) if !args.is_empty() => {
-                let database = self.store.database(database(number))?;
-                quipu_store::replay(&mut self.store, database, args)?;
-            }
-            (b"select", [number]) => self.database = database(number),
-            (b"function", arguments @ [_, ..]) => {
-                quipu_store::run_function_command(&mut self.store, arguments, out);
-            }
-            (b"script", [name, text]) if name.eq_ignore_ascii_case(b"load") => {
-                _ = quipu_store::Script::load(&mut self.store, text)?;
-            }
-            (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
-            _ => {
-                let database = self.store.database(self.database)?;
-                quipu_store::execute(&mut self.store, database, args, out);
-            }
+        if let Some((_, run)) =
+            COMMANDS.iter().find(|(name, _)| args[0].eq_ignore_ascii_case(name.as_bytes()))
+        {
+            return run(self, &args[1..], out);
         }
+        let database = self.store.database(self.database)?;
+        quipu_store::execute(&mut self.store, database, args, out);
         Ok(())
+    }
+
+    fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+        let [database, call @ ..] = args else { return Ok(()) };
+        if call.is_empty() {
+            return Ok(());
+        }
+        let database = self.store.database(number(database))?;
+        quipu_store::replay(&mut self.store, database, call)
+    }
+
+    fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+        match args {
+            [name, text] if name.eq_ignore_ascii_case(b"load") => {
+                Script::load(&mut self.store, text).map(drop)
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn receive(&mut self) -> Reply {

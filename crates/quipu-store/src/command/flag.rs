@@ -90,3 +90,5 @@ pub const UNMONITORED: Flags = 1 << 50;
 pub(super) const OWN_CATEGORIES: Flags = 1 << 51;
 /// Does not use up a preceding `CLIENT CACHING`.
 pub const KEEPS_CACHING: Flags = 1 << 52;
+/// Changes elements that it finds by their positions, so its effect depends on the order of other writes.
+pub const BY_POSITION: Flags = 1 << 53;

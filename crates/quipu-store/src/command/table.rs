@@ -4,8 +4,8 @@
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
-    BEGINS_BATCH, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE, MOVES_HOME, NO_MANDATORY_KEYS, NO_SCRIPT,
-    NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR, STALE, TOUCH, WRITE,
+    BEGINS_BATCH, BY_POSITION, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE, MOVES_HOME, NO_MANDATORY_KEYS,
+    NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR, STALE, TOUCH, WRITE,
 };
 use super::key_spec::KeySearch::{Counted, Keyword, Streams, Unknown};
 use super::key_spec::{
@@ -185,9 +185,9 @@ const LISTS: &[(Spec, Handler)] = &[
         .doc("key element...", "LPUSH if the list exists"), OnKeys(|store, args, out| list::push(store, args, true, true, out))),
     (Spec::new("rpushx", -3, GROW | QUICK).key(1, INSERTS).event('l', "rpush")
         .doc("key element...", "RPUSH if the list exists"), OnKeys(|store, args, out| list::push(store, args, false, true, out))),
-    (Spec::new("lpop", -2, WRITE | FAST).key(1, TAKES).pops(|_| "LPUSH").event('l', "lpop")
+    (Spec::new("lpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "LPUSH").event('l', "lpop")
         .doc("key [count]", "Takes from the head"), OnKeys(|store, args, out| list::pop(store, args, true, out))),
-    (Spec::new("rpop", -2, WRITE | FAST).key(1, TAKES).pops(|_| "RPUSH").event('l', "rpop")
+    (Spec::new("rpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "RPUSH").event('l', "rpop")
         .doc("key [count]", "Takes from the tail"), OnKeys(|store, args, out| list::pop(store, args, false, out))),
     (Spec::new("lmpop", -4, WRITE).search(Counted(1), TAKES).pops(options::push_at_end).event('l', "lpop").or_event(options::lmpop_event)
         .doc("numkeys key... LEFT|RIGHT [COUNT count]", "Takes from one of several lists"), OnKeys(list::lmpop)),
@@ -195,13 +195,13 @@ const LISTS: &[(Spec, Handler)] = &[
     (Spec::new("lrange", 4, READ | SELECTS).key(1, READS).doc("key start stop", "Reads a range"), OnKeys(list::lrange)),
     (Spec::new("lindex", 3, READ | SELECTS).key(1, READS).doc("key index", "Reads one element"), OnKeys(list::lindex)),
     (Spec::new("lpos", -3, READ).key(1, READS).doc("key element [RANK rank] [COUNT count] [MAXLEN length]", "Finds an element"), OnKeys(list::lpos)),
-    (Spec::new("lset", 4, GROW).key(1, UPDATES).event('l', "lset").doc("key index element", "Replaces one element"), OnKeys(list::lset)),
+    (Spec::new("lset", 4, GROW | BY_POSITION).key(1, UPDATES).event('l', "lset").doc("key index element", "Replaces one element"), OnKeys(list::lset)),
     (Spec::new("linsert", 5, GROW).key(1, INSERTS).event('l', "linsert").doc("key BEFORE|AFTER pivot element", "Adds next to an element"), OnKeys(list::linsert)),
     (Spec::new("lrem", 4, WRITE | REMOVES).key(1, DELETES).event('l', "lrem").doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
-    (Spec::new("ltrim", 4, WRITE | REMOVES).key(1, DELETES).event('l', "ltrim").doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
-    (Spec::new("lmove", 5, GROW).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
+    (Spec::new("ltrim", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).event('l', "ltrim").doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
+    (Spec::new("lmove", 5, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
         .doc("source destination LEFT|RIGHT LEFT|RIGHT", "Transfers an element"), OnKeys(list::lmove)),
-    (Spec::new("rpoplpush", 3, GROW).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true).event('l', "lpush").or_event(options::rpoplpush_event)
+    (Spec::new("rpoplpush", 3, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true).event('l', "lpush").or_event(options::rpoplpush_event)
         .doc("source destination", "LMOVE from tail to head"), OnKeys(list::rpoplpush)),
     (Spec::new("blpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "LPUSH").blocks(List).event('l', "lpop")
         .doc("key... timeout", "Blocking LPOP"), OnKeys(|store, args, out| list::blocking_pop(store, args, true, out))),
@@ -242,14 +242,14 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
         .doc("key min max [LIMIT offset count]", "ZRANGE with BYLEX"), OnKeys(|store, args, out| range(store, args, Some((By::Name, false)), out))),
     (Spec::new("zrevrangebylex", -4, READ | SELECTS).key(1, READS)
         .doc("key max min [LIMIT offset count]", "ZRANGE with BYLEX REV"), OnKeys(|store, args, out| range(store, args, Some((By::Name, true)), out))),
-    (Spec::new("zremrangebyrank", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebyrank")
+    (Spec::new("zremrangebyrank", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).event('z', "zremrangebyrank")
         .doc("key start stop", "Removes a range of ranks"), OnKeys(|store, args, out| remove_range(store, args, By::Rank, out))),
     (Spec::new("zremrangebyscore", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebyscore")
         .doc("key min max", "Removes a range of scores"), OnKeys(|store, args, out| remove_range(store, args, By::Score, out))),
     (Spec::new("zremrangebylex", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebylex")
         .doc("key min max", "Removes a range of names"), OnKeys(|store, args, out| remove_range(store, args, By::Name, out))),
-    (Spec::new("zpopmin", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmin").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
-    (Spec::new("zpopmax", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmax").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
+    (Spec::new("zpopmin", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmin").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
+    (Spec::new("zpopmax", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmax").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
     (Spec::new("zmpop", -4, WRITE).search(Counted(1), TAKES).pops(|_| "ZADD").event('z', "zpopmin").or_event(options::zmpop_event)
         .doc("numkeys key... MIN|MAX [COUNT count]", "Takes from one of several sorted sets"), OnKeys(zset::zmpop)),
     (Spec::new("bzpopmin", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet).event('z', "zpopmin")

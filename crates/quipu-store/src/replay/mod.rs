@@ -11,7 +11,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-use crate::command::CommandSpec;
+use crate::command::{CommandSpec, flag};
 use crate::database::{DATABASES, Database};
 use crate::execute::run;
 use crate::number::Number;
@@ -19,7 +19,6 @@ use crate::protocol::{Replies, Reply, float, is};
 use crate::store::{Store, is_held};
 use crate::types::SortedSet;
 use crate::types::stream::id::Id;
-use streams::translate_stream;
 
 /// The reason for which the TTLs of hash fields are counted as left out.
 pub const FIELD_TTLS: &str = "expiry times of hash fields, which now never expire";
@@ -37,9 +36,92 @@ const RENUMBERED: &str = "a stream entry has a new ID, because a client of Quipu
 /// Time by which the source's clock may be ahead when it expires a key, in milliseconds.
 const SKEW: u64 = 1000;
 
-/// Commands whose effect depends on the positions of elements.
-const POSITIONAL: [&str; 9] =
-    ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
+/// The translation of one command. `None` means that it runs as it is.
+type Translator = for<'a> fn(&SourceCall<'_, 'a>) -> Option<Translation<'a>>;
+
+/// The source's commands that may not run as they are. The store lacks many of them.
+const TRANSLATORS: &[(&[&str], Translator)] = &[
+    (&["del", "unlink"], del),
+    (&["delex"], |call| Some(call.renamed("DEL", &[]).replacing(true))),
+    (&["delifeq"], |call| Some(call.renamed("DEL", &[]))),
+    (&["expire", "pexpire", "expireat", "pexpireat"], |call| expire(call, call.args.get(..3))),
+    (&["persist"], |call| expire(call, None)),
+    (&["set"], set),
+    (&["setnx"], |call| call.renamed_if(1, "SET").map(|set| set.replacing(true))),
+    (&["renamenx"], |call| call.renamed_if(1, "RENAME")),
+    (&["restore", "restore-asking"], |call| {
+        Some(call.renamed("RESTORE", &[call.rest, &[b"REPLACE"]].concat()))
+    }),
+    (&["move"], move_key),
+    // Redis 7 replicates `HINCRBYFLOAT` in this form.
+    (&["hset"], |call| (call.rest.len() == 2).then(|| write_fields(call, call.rest))),
+    (&["hsetnx"], |call| call.renamed_if(2, "HSET")),
+    (&["hsetex"], hsetex),
+    (&["hgetdel"], |call| Some(call.renamed("HDEL", listed(call.rest, "fields", 1)?.0))),
+    (&["hexpire", "hexpireat", "hpexpire", "hpexpireat"], |_| Some(Translation::lacking(FIELD_TTLS))),
+    // These change only a representation, or something that is not stored.
+    (&["hpersist", "pfcount", "pfdebug"], |_| Some(Translation::default())),
+    (&["zincrby"], |call| increment_score(call, call.rest)),
+    (&["zadd"], zadd),
+    (&["xadd"], streams::xadd),
+    (&["xtrim"], streams::xtrim),
+    (&["xdelex"], |call| streams::delete(call, None, call.rest)),
+    (&["xackdel"], |call| streams::delete(call, Some(call.rest.first()?), &call.rest[1..])),
+    (&["xnack"], streams::xnack),
+    (&["xcfgset", "xidmprecord"], |_| Some(Translation::lacking(PRODUCER_IDS))),
+];
+
+/// The split of a command's arguments into commands of one key each. `None` means that it stays whole.
+type Splitter = for<'a> fn(&[&'a [u8]]) -> Option<Vec<Vec<&'a [u8]>>>;
+
+/// The source's commands whose keys do not depend on each other.
+const SPLITTERS: &[(&[&str], Splitter)] = &[
+    (&["del", "unlink"], |call| {
+        (call.len() > 2).then(|| call[1..].iter().map(|key| vec![call[0], key]).collect())
+    }),
+    (&["mset", "msetnx"], |call| (call.len() > 2).then(|| sets(&call[1..], &[]))),
+    (&["msetex"], |call| {
+        let (pairs, options) = call.get(2..)?.split_at_checked(number(call[1])?.checked_mul(2)?)?;
+        Some(sets(pairs, options))
+    }),
+    (&["smove"], |call| {
+        let [_, from, to, member] = *call else { return None };
+        (from != to).then(|| vec![vec![b"SREM", from, member], vec![b"SADD", to, member]])
+    }),
+];
+
+/// A command of the source, with the content that it meets here.
+struct SourceCall<'s, 'a> {
+    store: &'s Store,
+    /// The name, the first key, and the rest.
+    args: &'s [&'a [u8]],
+    key: &'a [u8],
+    rest: &'s [&'a [u8]],
+    /// The stored name of the key.
+    stored: &'s [u8],
+}
+
+impl<'a> SourceCall<'_, 'a> {
+    fn renamed(&self, name: &'static str, rest: &[&'a [u8]]) -> Translation<'a> {
+        Translation::of(&[&[name.as_bytes(), self.key], rest].concat())
+    }
+
+    /// Renames the command if this many arguments follow its key.
+    fn renamed_if(&self, count: usize, name: &'static str) -> Option<Translation<'a>> {
+        (self.rest.len() == count).then(|| self.renamed(name, self.rest))
+    }
+
+    /// Returns the source's expiry of the key, if a client has replaced it.
+    fn replaced_expiry(&self) -> Option<u64> {
+        self.store.replay.note_on(self.stored)?.expiry.filter(|_| !is_held(&self.store.keys, self.stored))
+    }
+
+    /// Returns the sum of the clients' increments, if the source's new value is a number.
+    fn increments(&self, field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
+        let sum = self.store.replay.note_on(self.stored)?.increments.get(&field.map(<[u8]>::to_vec))?;
+        Number::parse(value).map(|_| sum)
+    }
+}
 
 /// The arguments around a [list](listed).
 type OtherArgs<'a> = Vec<&'a [u8]>;
@@ -51,6 +133,8 @@ pub struct Translation<'a> {
     pub calls: Vec<ReplayCall<'a>>,
     /// The reason for which the result differs from the source's.
     pub lacks: Option<&'static str>,
+    /// True if the key begins anew, so that the changes of clients no longer matter.
+    replaces: bool,
 }
 
 /// A command for [`ReplayCall::run`].
@@ -96,7 +180,11 @@ impl<'a> Translation<'a> {
     }
 
     const fn lacking(reason: &'static str) -> Self {
-        Self { calls: Vec::new(), lacks: Some(reason) }
+        Self { calls: Vec::new(), lacks: Some(reason), replaces: false }
+    }
+
+    fn replacing(self, replaces: bool) -> Self {
+        Self { replaces, ..self }
     }
 
     /// Adds a command that ends with computed arguments.
@@ -120,30 +208,25 @@ impl<'a> Translation<'a> {
 
 /// Splits a command of the source into commands of one key each, where the result is the same. The keys can be in different shards.
 pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
-    let sets = |pairs: &[&'a [u8]], options: &[&'a [u8]]| {
-        pairs.chunks(2).map(|pair| [&[&b"SET"[..]], pair, options].concat()).collect()
-    };
-    match args {
-        [name, keys @ ..] if keys.len() > 1 && (is(name, "del") || is(name, "unlink")) => {
-            keys.iter().map(|key| vec![name, *key]).collect()
-        }
-        [name, pairs @ ..] if pairs.len() > 1 && (is(name, "mset") || is(name, "msetnx")) => sets(pairs, &[]),
-        [name, count, rest @ ..] if is(name, "msetex") => {
-            let parts = number(count).and_then(|count| rest.split_at_checked(count.checked_mul(2)?));
-            parts.map_or_else(|| vec![args.to_vec()], |(pairs, options)| sets(pairs, options))
-        }
-        [name, from, to, member] if is(name, "smove") && from != to => {
-            vec![vec![b"SREM", from, member], vec![b"SADD", to, member]]
-        }
-        _ => vec![args.to_vec()],
-    }
+    find(SPLITTERS, args).and_then(|split| split(args)).unwrap_or_else(|| vec![args.to_vec()])
+}
+
+/// Returns the function of a command in a table.
+fn find<F: Copy>(table: &[(&[&str], F)], call: &[&[u8]]) -> Option<F> {
+    let name = call.first()?;
+    table.iter().find(|(names, _)| names.iter().any(|known| is(name, known))).map(|(_, function)| *function)
+}
+
+/// Returns a `SET` for each key and value.
+fn sets<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
+    pairs.chunks(2).map(|pair| [&[&b"SET"[..]], pair, options].concat()).collect()
 }
 
 /// Executes a command of the source. Fails with the reason for which the result differs from the source's.
 pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), String> {
     let mut result = Ok(());
     for args in split_by_key(args) {
-        let Translation { calls, lacks } = translate(store, database, &args);
+        let Translation { calls, lacks, .. } = translate(store, database, &args);
         for call in &calls {
             result = result.and(call.run(store, database));
         }
@@ -155,15 +238,17 @@ pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(
 /// Translates a part of a [split](split_by_key) command, for the current content.
 pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -> Translation<'a> {
     store.replay.begin();
-    let [name, key, ..] = args else { return Translation::of(args) };
-    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+    let [_, key, rest @ ..] = args else { return Translation::of(args) };
     let stored = database.name_of(key);
-    let mut translation = rewrite(store, &name, &stored, args).unwrap_or_else(|| Translation::of(args));
-    if POSITIONAL.contains(&&*name) && store.replay.note_on(&stored).is_some_and(|note| note.is_reordered) {
+    let call = SourceCall { store, args, key, rest, stored: &stored };
+    let translation = find(TRANSLATORS, args).and_then(|translate| translate(&call));
+    let mut translation = translation.unwrap_or_else(|| Translation::of(args));
+    if store.replay.note_on(&stored).is_some_and(|note| note.is_reordered)
+        && CommandSpec::find(args).is_some_and(|command| command.has(flag::BY_POSITION))
+    {
         translation.lacks = Some(REORDERED);
     }
-    let keeps_ttl = args.iter().skip(3).any(|option| is(option, "keepttl"));
-    if ["del", "unlink", "delex", "setnx"].contains(&&*name) || name == "set" && !keeps_ttl {
+    if translation.replaces {
         store.replay.forget(&stored);
     }
     if translation.lacks.is_none() && store.replay.take_overflow() {
@@ -172,67 +257,30 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     translation
 }
 
-/// Returns `None` if the command runs as it is. `name` is in lower case, and `stored` is the stored name of the first argument.
-fn rewrite<'a>(store: &Store, name: &str, stored: &[u8], args: &[&'a [u8]]) -> Option<Translation<'a>> {
-    let key = args[1];
-    let rest = &args[2..];
-    let renamed =
-        |name: &'static str, rest: &[&'a [u8]]| Translation::of(&[&[name.as_bytes(), key], rest].concat());
-    let replaced =
-        store.replay.note_on(stored).and_then(|note| note.expiry).filter(|_| !is_held(&store.keys, stored));
-    Some(match (name, rest) {
-        // The source has expired its value, and a client has given the key another TTL or value.
-        ("del" | "unlink", []) if replaced.is_some_and(|expiry| expiry <= store.now() + SKEW) => {
-            Translation::default()
-        }
-        ("expire" | "pexpire" | "expireat" | "pexpireat" | "persist", _)
-            if replaced.is_some() && !store.has(stored) =>
-        {
-            Translation::lacking(GONE)
-        }
-        ("expire" | "pexpire" | "expireat" | "pexpireat", [_, ..]) => Translation::of(&args[..3]),
-        ("delex" | "delifeq", _) => renamed("DEL", &[]),
-        ("set", [value, options @ ..]) => translate_set(store, stored, key, value, options),
-        ("setnx", [_]) => renamed("SET", rest),
-        ("hsetnx", [_, _]) => renamed("HSET", rest),
-        ("renamenx", [_]) => renamed("RENAME", rest),
-        ("restore" | "restore-asking", _) => renamed("RESTORE", &[rest, &[b"REPLACE"]].concat()),
-        ("move", [database]) if number(database).is_some_and(|database| database >= DATABASES) => {
-            Translation { lacks: Some("ERR DB index is out of range"), ..renamed("DEL", &[]) }
-        }
-        // Redis 7 replicates `HINCRBYFLOAT` in this form.
-        ("hset", [_, _]) => translate_fields(store, stored, key, rest),
-        ("hsetex", _) => {
-            let (pairs, options) = listed(rest, "fields", 2)?;
-            let has_ttl =
-                options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
-            let lacks = has_ttl.then_some(FIELD_TTLS);
-            Translation { lacks, ..translate_fields(store, stored, key, pairs) }
-        }
-        ("hgetdel", _) => renamed("HDEL", listed(rest, "fields", 1)?.0),
-        ("hexpire" | "hexpireat" | "hpexpire" | "hpexpireat", _) => Translation::lacking(FIELD_TTLS),
-        // These change only a representation, or something that is not stored.
-        ("hpersist" | "pfcount" | "pfdebug", _) => Translation::default(),
-        ("xcfgset" | "xidmprecord", _) => Translation::lacking(PRODUCER_IDS),
-        ("zincrby", [by, member]) => translate_score(store, stored, key, by, member)?,
-        ("zadd", [options @ .., by, member])
-            if options.iter().take(6).take_while(|arg| float(arg).is_none()).any(|arg| is(arg, "incr")) =>
-        {
-            translate_score(store, stored, key, by, member)?
-        }
-        _ => return translate_stream(store, name, stored, args),
-    })
+#[expect(clippy::unnecessary_wraps, reason = "all translators have one signature")]
+fn del<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    // The source has expired its value, and a client has given the key another TTL or value.
+    let has_expired = call.replaced_expiry().is_some_and(|expiry| expiry <= call.store.now() + SKEW);
+    let stays = has_expired && call.rest.is_empty();
+    Some(if stays { Translation::default() } else { Translation::of(call.args) }.replacing(true))
+}
+
+/// Translates a change of an expiry. `unconditional` is the command without its options.
+fn expire<'a>(call: &SourceCall<'_, 'a>, unconditional: Option<&[&'a [u8]]>) -> Option<Translation<'a>> {
+    let is_gone = call.replaced_expiry().is_some() && !call.store.has(call.stored);
+    if is_gone { Some(Translation::lacking(GONE)) } else { unconditional.map(Translation::of) }
+}
+
+fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let [database] = call.rest else { return None };
+    let lacks = Some("ERR DB index is out of range");
+    (number(database)? >= DATABASES).then(|| Translation { lacks, ..call.renamed("DEL", &[]) })
 }
 
 /// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`.
-fn translate_set<'a>(
-    store: &Store,
-    stored: &[u8],
-    key: &'a [u8],
-    value: &'a [u8],
-    mut options: &[&'a [u8]],
-) -> Translation<'a> {
-    let mut args = vec![b"SET", key, value];
+fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let (value, mut options) = call.rest.split_first()?;
+    let mut args = vec![b"SET", call.key, value];
     while let [option, rest @ ..] = options {
         let is_any = |names: &[&str]| names.iter().any(|name| is(option, name));
         options = rest;
@@ -243,36 +291,33 @@ fn translate_set<'a>(
         }
     }
     let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
-    let increment = increment_of(store, stored, None, value).filter(|_| keeps_ttl);
-    Translation::of(&args).and_increment(&[b"INCRBYFLOAT", key], increment)
+    let increment = call.increments(None, value).filter(|_| keeps_ttl);
+    Some(Translation::of(&args).and_increment(&[b"INCRBYFLOAT", call.key], increment).replacing(!keeps_ttl))
+}
+
+fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let (pairs, options) = listed(call.rest, "fields", 2)?;
+    let has_ttl = options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
+    Some(Translation { lacks: has_ttl.then_some(FIELD_TTLS), ..write_fields(call, pairs) })
 }
 
 /// Translates a write of fields. A single field can be the result of an increment.
-fn translate_fields<'a>(store: &Store, stored: &[u8], key: &'a [u8], pairs: &[&'a [u8]]) -> Translation<'a> {
-    let write = Translation::of(&[&[b"HSET", key], pairs].concat());
+fn write_fields<'a>(call: &SourceCall<'_, 'a>, pairs: &[&'a [u8]]) -> Translation<'a> {
+    let write = call.renamed("HSET", pairs);
     let [field, value] = pairs else { return write };
-    write.and_increment(&[b"HINCRBYFLOAT", key, field], increment_of(store, stored, Some(field), value))
+    write.and_increment(&[b"HINCRBYFLOAT", call.key, field], call.increments(Some(field), value))
 }
 
-/// Returns the sum of the clients' increments, if the source's new value is a number.
-fn increment_of<'a>(
-    store: &'a Store,
-    stored: &[u8],
-    field: Option<&[u8]>,
-    value: &[u8],
-) -> Option<&'a Number> {
-    let sum = store.replay.note_on(stored)?.increments.get(&field.map(<[u8]>::to_vec))?;
-    Number::parse(value).map(|_| sum)
+fn zadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let (options, last) = call.rest.split_last_chunk::<2>()?;
+    options.iter().take(6).take_while(|arg| float(arg).is_none()).find(|arg| is(arg, "incr"))?;
+    increment_score(call, last)
 }
 
 /// Translates an increment of a score. Redis rounds each sum to a float, and this store does not.
-fn translate_score<'a>(
-    store: &Store,
-    stored: &[u8],
-    key: &'a [u8],
-    by: &'a [u8],
-    member: &'a [u8],
-) -> Option<Translation<'a>> {
+fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<Translation<'a>> {
+    let SourceCall { store, key, stored, .. } = *call;
+    let [by, member] = *args else { return None };
     let sum = store.part::<SortedSet>(stored).ok()??.score(member)? + float(by)?;
     if store.replay.note_on(stored).is_some_and(|note| note.is_reordered) {
         return Some(Translation::of(&[b"ZINCRBY", key, by, member]));

@@ -1,8 +1,7 @@
 //! The source's commands for streams. Since Redis 8.2, a removal says what happens to the references of consumer groups.
 
-use super::{PRODUCER_IDS, Translation, listed, number};
+use super::{PRODUCER_IDS, SourceCall, Translation, listed, number};
 use crate::protocol::{choice, is};
-use crate::store::Store;
 use crate::types::Stream;
 use crate::types::stream::commands::id;
 use crate::types::stream::id::Id;
@@ -81,39 +80,29 @@ impl<'a, 'b> TrimOptions<'a, 'b> {
     }
 }
 
-/// Returns `None` if the command runs as it is.
-pub(crate) fn translate_stream<'a>(
-    store: &Store,
-    name: &str,
-    stored: &[u8],
-    args: &[&'a [u8]],
-) -> Option<Translation<'a>> {
-    let key = args[1];
-    let rest = &args[2..];
-    let stream = || store.part::<Stream>(stored).ok().flatten();
-    match (name, rest) {
-        ("xadd", _) => {
-            let options = TrimOptions::parse(rest)?;
-            let new = *options.rest.first()?;
-            if options.has_producer && new == b"*" {
-                // The source has recognized a duplicate.
-                return Some(Translation::default());
-            }
-            // Clients may have added newer entries here.
-            let mut add = Translation::of(&[&[b"XADD", key, b"LATE"], options.rest].concat());
-            add.calls[0].entry_id = id(new, 0).ok();
-            add.lacks = options.has_producer.then_some(PRODUCER_IDS);
-            trim(add, key, stream(), &options, id(new, 0).ok())
-        }
-        ("xtrim", _) => {
-            let options = TrimOptions::parse(rest).filter(|options| options.rest.is_empty())?;
-            trim(Translation::default(), key, stream(), &options, None)
-        }
-        ("xdelex", _) => delete(key, stream(), None, rest),
-        ("xackdel", [group, rest @ ..]) => delete(key, stream(), Some(group), rest),
-        ("xnack", [group, mode, rest @ ..]) => give_back(key, stream()?, group, mode, rest),
-        _ => None,
+impl<'s> SourceCall<'s, '_> {
+    fn stream(&self) -> Option<&'s Stream> {
+        self.store.part::<Stream>(self.stored).ok().flatten()
     }
+}
+
+pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let options = TrimOptions::parse(call.rest)?;
+    let new = *options.rest.first()?;
+    if options.has_producer && new == b"*" {
+        // The source has recognized a duplicate.
+        return Some(Translation::default());
+    }
+    // Clients may have added newer entries here.
+    let mut add = Translation::of(&[&[b"XADD", call.key, b"LATE"], options.rest].concat());
+    add.calls[0].entry_id = id(new, 0).ok();
+    add.lacks = options.has_producer.then_some(PRODUCER_IDS);
+    trim(add, call, &options, id(new, 0).ok())
+}
+
+pub(super) fn xtrim<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let options = TrimOptions::parse(call.rest).filter(|options| options.rest.is_empty())?;
+    trim(Translation::default(), call, &options, None)
 }
 
 /// Returns true if a group has not read an entry, or has it pending. The group `except` has just acknowledged it.
@@ -125,16 +114,16 @@ fn is_referenced(stream: &Stream, id: Id, except: Option<&[u8]>) -> bool {
 
 fn trim<'a>(
     before: Translation<'a>,
-    key: &'a [u8],
-    stream: Option<&Stream>,
+    call: &SourceCall<'_, 'a>,
     options: &TrimOptions<'a, '_>,
     new: Option<Id>,
 ) -> Option<Translation<'a>> {
     if options.trim.is_empty() {
         return Some(before);
     }
+    let key = call.key;
     let plain = [&[b"XTRIM", key], options.trim].concat();
-    let Some(stream) = stream.filter(|stream| stream.groups().next().is_some()) else {
+    let Some(stream) = call.stream().filter(|stream| stream.groups().next().is_some()) else {
         return Some(before.and(&plain, []));
     };
     Some(match options.references {
@@ -147,9 +136,8 @@ fn trim<'a>(
 }
 
 /// Translates `XDELEX`, or `XACKDEL` if there is a group.
-fn delete<'a>(
-    key: &'a [u8],
-    stream: Option<&Stream>,
+pub(super) fn delete<'a>(
+    call: &SourceCall<'_, 'a>,
     group: Option<&'a [u8]>,
     args: &[&'a [u8]],
 ) -> Option<Translation<'a>> {
@@ -157,7 +145,8 @@ fn delete<'a>(
     let references = options.first().map_or(Some(References::Keep), |arg| References::parse(arg))?;
     let mut ids = ids.iter().map(|text| id(text, 0).ok()).collect::<Option<Vec<_>>>()?;
     let mut all = Translation::default();
-    let Some(stream) = stream else { return Some(all) };
+    let key = call.key;
+    let Some(stream) = call.stream() else { return Some(all) };
     if let Some(name) = group {
         ids.retain(|id| stream.group(name).is_some_and(|group| group.pending.at(*id).is_some()));
         all = with_ids(all, &[b"XACK", key, name], &ids);
@@ -171,13 +160,10 @@ fn delete<'a>(
 }
 
 /// Translates `XNACK`. The entries stay pending for a consumer without a name, as they do after `RESTORE`.
-fn give_back<'a>(
-    key: &'a [u8],
-    stream: &Stream,
-    name: &'a [u8],
-    mode: &[u8],
-    args: &[&'a [u8]],
-) -> Option<Translation<'a>> {
+pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let [name, mode, args @ ..] = call.rest else { return None };
+    let key = call.key;
+    let stream = call.stream()?;
     let (ids, options) = listed(args, "ids", 1)?;
     let group = stream.group(name)?;
     let forces = options.iter().any(|arg| is(arg, "force"));

@@ -95,7 +95,7 @@ fn run(
     args: &[&[u8]],
 ) -> Result<()> {
     let store = &mut session.use_shard(server, range)?.0.site.store;
-    let Translation { calls, lacks } = translate(store, store.database(database)?, args);
+    let Translation { calls, lacks, .. } = translate(store, store.database(database)?, args);
     let result = first_error(calls.iter().map(|call| run_call(server, session, range, database, call)));
     let (shard, global) = server.shard_mut(range)?;
     session.finish_write(shard, global);
