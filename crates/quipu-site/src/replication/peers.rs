@@ -52,7 +52,7 @@ impl Peers {
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
-        if name == me || self.get_linked(name).is_some_and(|peer| !peer.writes_as(theirs.incarnation)) {
+        if name == me || self.get_linked(name).is_some_and(|peer| !peer.has_been(theirs.incarnation)) {
             return refused(&format!("two sites have the name {name}: give each its own with --site"));
         }
         if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
@@ -243,6 +243,8 @@ pub struct Peer {
     is_on_shared_log: bool,
     /// The incarnation that the site writes as.
     incarnation: Option<ReplicaId>,
+    /// The incarnation that began the link. A snapshot replaces it, maybe before slower handshakes end.
+    linked_as: Option<ReplicaId>,
     reads: u8,
     progress: FrameProgress,
     known: u64,
@@ -330,6 +332,11 @@ impl Peer {
         self.incarnation == Some(incarnation)
     }
 
+    /// Returns true if an incarnation is this site's, and not that of another process with its name.
+    fn has_been(&self, incarnation: ReplicaId) -> bool {
+        self.writes_as(incarnation) || self.linked_as == Some(incarnation)
+    }
+
     /// Returns all changes that the site has reported.
     pub(crate) const fn reported(&self) -> &VersionVector {
         self.progress.version()
@@ -374,6 +381,7 @@ impl Peer {
         self.is_linked = true;
         self.is_on_shared_log = is_on_shared_log;
         self.incarnation = Some(hello.incarnation);
+        self.linked_as = self.incarnation;
         self.reads = hello.formats.1;
         self.arrived = 0;
         self.progress.rewind();
@@ -579,8 +587,25 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Wal;
-    use crate::testing::Host;
+    use crate::testing::{Host, store};
+    use crate::{Settings, Wal};
+
+    /// Over a slow link, a joining site dials several times, and has its snapshot before the last handshake ends.
+    #[test]
+    fn a_late_handshake_of_a_joining_site_is_not_a_second_site() {
+        let mut paris = Host::new("paris");
+        let mut tokyo =
+            Host::open(store("tokyo", 1), Settings { cluster: None, ..Settings::new("tokyo") }, 7);
+        let late = tokyo.hello(0, Vec::new());
+        paris.connect(&mut tokyo);
+        for _ in 0..3 {
+            paris.tick_towards(&mut tokyo);
+            tokyo.tick_towards(&mut paris);
+        }
+        assert!(!paris.peer(tokyo.name()).unwrap().writes_as(late.incarnation));
+        assert_eq!(paris.link(&late), Ok(false));
+        assert!(paris.link(&Hello { incarnation: store("tokyo", 2).id(), ..late }).is_err());
+    }
 
     /// The site can have flushed before it received a frame. Its flush can arrive after its heartbeat, and then needs the frame.
     #[test]
