@@ -7,6 +7,9 @@ use crate::{Client, Site};
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/commands.md");
 
+/// The line before the generated list in the manual.
+const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit. -->\n\n";
+
 /// Redis 7.0 requires an argument after the command's name. Later releases do not.
 const OTHER_ARITY: [&str; 2] = ["command|getkeys", "command|getkeysandflags"];
 
@@ -182,6 +185,7 @@ fn the_documentation_has_the_arguments_as_trees() {
     }
 }
 
+/// Generates the manual's list of commands. With `QUIPU_MANUAL=write`, it replaces an outdated one.
 #[test]
 fn the_manual_lists_the_commands_of_the_tables() {
     let docs = Tree::of(&mut Site::start("paris", "").client(), "COMMAND DOCS");
@@ -193,8 +197,17 @@ fn the_manual_lists_the_commands_of_the_tables() {
         groups.iter().map(|(group, names)| format!("| {group} | `{}` |\n", names.join(" "))).collect();
     let table = format!("| group | commands |\n|---|---|\n{}\n", rows.concat());
     let manual = std::fs::read_to_string(MANUAL).unwrap();
-    assert!(manual.contains(&table), "docs/server/commands.md must have this table:\n\n{table}");
-    let (_, explained) = manual.split_once(&table).unwrap();
+    let (before, rest) = manual.split_once(GENERATED).unwrap();
+    let (_, explained) = rest.split_once("|\n\n").unwrap();
+    let generated = format!("{before}{GENERATED}{table}{explained}");
+    if std::env::var("QUIPU_MANUAL").is_ok_and(|mode| mode == "write") {
+        std::fs::write(MANUAL, &generated).unwrap();
+    } else {
+        assert!(
+            manual == generated,
+            "docs/server/commands.md is outdated: run this test with QUIPU_MANUAL=write"
+        );
+    }
     for name in &groups["quipu"] {
         assert!(explained.contains(name), "docs/server/commands.md does not explain {name}");
     }
