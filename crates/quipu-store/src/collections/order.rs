@@ -13,18 +13,18 @@ const SPARE: usize = 16;
 
 #[derive(Clone, Default)]
 pub(crate) struct Order {
-    root: Node,
+    root: TreeNode,
     len: usize,
 }
 
 #[derive(Clone)]
-enum Node {
+enum TreeNode {
     Leaf(Vec<u32>),
     /// At least one child, each with its number of entries, which is not 0.
-    Inner(Vec<(usize, Node)>),
+    Inner(Vec<(usize, TreeNode)>),
 }
 
-impl Default for Node {
+impl Default for TreeNode {
     fn default() -> Self {
         Self::Leaf(Vec::new())
     }
@@ -41,8 +41,8 @@ impl Order {
         let mut count = 0;
         loop {
             match node {
-                Node::Leaf(cells) => return count + cells.partition_point(|cell| is_before(*cell)),
-                Node::Inner(children) => {
+                TreeNode::Leaf(cells) => return count + cells.partition_point(|cell| is_before(*cell)),
+                TreeNode::Inner(children) => {
                     let later =
                         children.partition_point(|(_, child)| child.first().is_some_and(&mut is_before));
                     let at = later.saturating_sub(1);
@@ -58,7 +58,7 @@ impl Order {
         if let Some(new) = self.root.insert(at, cell) {
             let new_len = new.len();
             let old = std::mem::take(&mut self.root);
-            self.root = Node::Inner(vec![(self.len + 1 - new_len, old), (new_len, new)]);
+            self.root = TreeNode::Inner(vec![(self.len + 1 - new_len, old), (new_len, new)]);
         }
         self.len += 1;
     }
@@ -67,7 +67,7 @@ impl Order {
     pub(crate) fn remove(&mut self, at: usize) {
         self.root.remove(at);
         self.len -= 1;
-        while let Node::Inner(children) = &mut self.root
+        while let TreeNode::Inner(children) = &mut self.root
             && children.len() < 2
         {
             self.root = children.pop().map(|(_, child)| child).unwrap_or_default();
@@ -82,7 +82,7 @@ impl Order {
 
 /// The cells in a range of positions.
 pub(crate) struct OrderedCells<'a> {
-    root: &'a Node,
+    root: &'a TreeNode,
     range: Range<usize>,
     /// The rest of the leaf at each end of the range, once it is found.
     front: &'a [u32],
@@ -119,7 +119,7 @@ impl DoubleEndedIterator for OrderedCells<'_> {
     }
 }
 
-impl Node {
+impl TreeNode {
     fn first(&self) -> Option<u32> {
         match self {
             Self::Leaf(cells) => cells.first().copied(),
@@ -216,7 +216,7 @@ fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
 }
 
 /// Returns the child with an entry, and makes the position relative to it. A new entry between two children goes to the second.
-fn find(children: &[(usize, Node)], at: &mut usize, is_new: bool) -> usize {
+fn find(children: &[(usize, TreeNode)], at: &mut usize, is_new: bool) -> usize {
     let last = children.len() - 1;
     let mut child = 0;
     while *at >= children[child].0 && (child < last || !is_new) {
@@ -227,15 +227,15 @@ fn find(children: &[(usize, Node)], at: &mut usize, is_new: bool) -> usize {
 }
 
 /// Joins a child with the next one if both are small.
-fn join(children: &mut Vec<(usize, Node)>, child: usize) {
+fn join(children: &mut Vec<(usize, TreeNode)>, child: usize) {
     if children[child].1.width() + children[child + 1].1.width() > FULL / 2 {
         return;
     }
     let (len, next) = children.remove(child + 1);
     children[child].0 += len;
     match (&mut children[child].1, next) {
-        (Node::Leaf(cells), Node::Leaf(next)) => cells.extend(next),
-        (Node::Inner(children), Node::Inner(next)) => children.extend(next),
+        (TreeNode::Leaf(cells), TreeNode::Leaf(next)) => cells.extend(next),
+        (TreeNode::Inner(children), TreeNode::Inner(next)) => children.extend(next),
         _ => unreachable!("children of one node have the same height"),
     }
 }
@@ -278,7 +278,7 @@ mod tests {
     fn nodes_are_full_if_a_list_grows_at_the_end() {
         let mut order = Order::default();
         (0..100_000).for_each(|cell| order.insert(order.len(), cell));
-        let Node::Inner(children) = &order.root else { panic!("the list is long") };
+        let TreeNode::Inner(children) = &order.root else { panic!("the list is long") };
         let leaves: usize = children.iter().map(|(_, child)| child.width()).sum();
         assert_eq!(leaves, 100_000_usize.div_ceil(FULL));
     }
