@@ -26,14 +26,14 @@ const MIN_CONVERSION: usize = 1 << 20;
 const MAX_CONVERSION: usize = 512 << 20;
 
 /// Work for the client. Only the closure changes threads, so its future need not be `Send`.
-type Job = Box<dyn for<'a> FnOnce(&'a mut Caller) -> Boxed<'a, ()> + Send>;
+type Job = Box<dyn for<'a> FnOnce(&'a mut HttpClient) -> Boxed<'a, ()> + Send>;
 
 /// The handle with which requests reach their client. If that client is gone, its connection has ended, and nobody reads the response.
 #[derive(Clone)]
 pub(super) struct CallerHandle(mpsc::Sender<Job>);
 
 impl CallerHandle {
-    /// Returns a handle, and the jobs for [`Caller::work`].
+    /// Returns a handle, and the jobs for [`HttpClient::work`].
     pub(super) fn channel() -> (Self, mpsc::Receiver<Job>) {
         let (sender, jobs) = mpsc::channel(1);
         (Self(sender), jobs)
@@ -42,7 +42,7 @@ impl CallerHandle {
     /// Queues a job. The receiver gets its result.
     pub(super) fn submit<T: Send + 'static>(
         &self,
-        job: impl AsyncFnOnce(&mut Caller) -> T + Send + 'static,
+        job: impl AsyncFnOnce(&mut HttpClient) -> T + Send + 'static,
     ) -> impl Future<Output = oneshot::Receiver<T>> + Send {
         let (sender, result) = oneshot::channel();
         let job: Job = Box::new(|caller| Box::pin(async move { _ = sender.send(job(caller).await) }));
@@ -63,13 +63,13 @@ impl CallerHandle {
 }
 
 /// The client of one connection.
-pub(super) struct Caller {
+pub(super) struct HttpClient {
     pub(super) server: ServerHandle,
     pub(super) session: Session,
     outgoing: Rc<Outgoing>,
 }
 
-impl Caller {
+impl HttpClient {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
         let session = Session::over_http(&server.borrow(), client);
         let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.client()));

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::sleep;
 
-use super::caller::Caller;
+use super::caller::HttpClient;
 use super::data_types::entries;
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::{Object, Reply, Text, read_replies};
@@ -143,7 +143,7 @@ impl Backlog {
     }
 
     /// Returns the next key, if one is known.
-    async fn next(&mut self, caller: &mut Caller) -> Option<Vec<u8>> {
+    async fn next(&mut self, caller: &mut HttpClient) -> Option<Vec<u8>> {
         if self.keys.is_empty()
             && let Some((pattern, cursor)) = self.scans.pop()
         {
@@ -164,7 +164,7 @@ impl Backlog {
 
 impl Watch {
     /// Sends events until the reader has gone, or lags too much.
-    async fn follow(self, caller: &mut Caller) {
+    async fn follow(self, caller: &mut HttpClient) {
         // The session would mix the messages into replies.
         let mut messages = caller.session.replace_messages(mpsc::unbounded_channel().1);
         // A reader sees what this site has, even if another one decides about the key.
@@ -178,7 +178,7 @@ impl Watch {
         caller.session.replace_messages(messages);
     }
 
-    async fn send(&self, caller: &mut Caller, messages: &mut mpsc::UnboundedReceiver<Push>) {
+    async fn send(&self, caller: &mut HttpClient, messages: &mut mpsc::UnboundedReceiver<Push>) {
         let scans = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec())));
         let mut backlog = Backlog { keys: BTreeSet::new(), size: 0, scans: scans.collect() };
         self.keys.iter().for_each(|key| backlog.add(key.clone()));
@@ -231,12 +231,12 @@ fn pattern(prefix: &[u8]) -> Vec<u8> {
     prefix.iter().flat_map(escape).chain([b'*']).collect()
 }
 
-async fn call(caller: &mut Caller, args: &[&[u8]]) -> Reply {
+async fn call(caller: &mut HttpClient, args: &[&[u8]]) -> Reply {
     read_replies(&caller.run(encode(args)).await).pop().unwrap_or(Reply::Null)
 }
 
 /// Reads a key, and encodes its event. Returns `None` if the user may not read the key.
-async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
+async fn event(caller: &mut HttpClient, key: Vec<u8>) -> Option<Bytes> {
     let r#type = call(caller, &[b"TYPE", &key]).await.text()?;
     let args: &[&[u8]] = match &r#type.0[..] {
         b"string" => &[b"GET", &key],

@@ -40,7 +40,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tower_service::Service as _;
 
-use self::caller::{Caller, CallerHandle};
+use self::caller::{CallerHandle, HttpClient};
 use self::endpoint::Endpoint;
 use self::guard::Rules;
 use self::problem::Problem;
@@ -131,7 +131,7 @@ impl HttpListener {
             let response = Rc::clone(&self).respond(request, handle.clone(), Rc::clone(&client), limit);
             Box::pin(response.map(Ok))
         };
-        let mut caller = Caller::new(server, &client);
+        let mut caller = HttpClient::new(server, &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
         let has_panicked = tokio::select! {
             () = converse(reader, writer, limit, &respond) => false,
