@@ -218,7 +218,7 @@ const TOP: u32 = 10;
 /// The part of a leaderboard to show.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Part {
+struct RankRange {
     /// The number of members to show, 10 by default.
     top: Option<u32>,
 }
@@ -247,7 +247,7 @@ struct NewScore {
     score: Number,
 }
 
-async fn read_top(call: HttpCall, part: Part) -> Result<Json<Top>, Problem> {
+async fn read_top(call: HttpCall, part: RankRange) -> Result<Json<Top>, Problem> {
     let mut members = Vec::new();
     if let Some(last) = part.top.unwrap_or(TOP).checked_sub(1) {
         let last = last.to_string();
