@@ -26,10 +26,10 @@ pub const FUNCTION: Spec = Spec::container("function").doc("", "Function librari
 
 pub(super) const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
 
-type Answer = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
+type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
 
 /// The commands that a script answers itself.
-pub(super) static IN_SCRIPTS: [(Spec, Answer); 4] =
+pub(super) static IN_SCRIPTS: [(Spec, ScriptHandler); 4] =
     [(PING, ping), (ECHO, |_, args, out| reply(out, args[0])), (SELECT, select), (TIME, time)];
 
 fn ping(_: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
