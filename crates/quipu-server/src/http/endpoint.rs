@@ -24,7 +24,7 @@ use crate::net::resp::encode;
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
 /// Parses the input of a request, and starts its answer.
-type Handler = dyn Fn(HttpCall, &Request) -> Result<Answering, Problem> + Send + Sync;
+type HttpHandler = dyn Fn(HttpCall, &Request) -> Result<Answering, Problem> + Send + Sync;
 
 /// One method of one path.
 #[derive(Clone)]
@@ -36,7 +36,7 @@ pub(super) struct Endpoint {
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
     pub(super) output: fn(&mut SchemaGenerator) -> Schema,
     pub(super) media: &'static str,
-    start: Arc<Handler>,
+    start: Arc<HttpHandler>,
 }
 
 /// A request, as its endpoint sees it.
