@@ -122,7 +122,7 @@ struct Watch {
 }
 
 /// Work that waits for the reader.
-struct Backlog {
+struct Unsent {
     keys: BTreeSet<Vec<u8>>,
     /// Bytes that the names of the keys take.
     size: usize,
@@ -130,7 +130,7 @@ struct Backlog {
     scans: Vec<(Vec<u8>, Text)>,
 }
 
-impl Backlog {
+impl Unsent {
     fn add(&mut self, key: Vec<u8>) {
         let size = KEY_OVERHEAD + key.len();
         if self.keys.insert(key) {
@@ -180,7 +180,7 @@ impl Watch {
 
     async fn send(&self, caller: &mut HttpClient, messages: &mut mpsc::UnboundedReceiver<Push>) {
         let scans = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec())));
-        let mut backlog = Backlog { keys: BTreeSet::new(), size: 0, scans: scans.collect() };
+        let mut backlog = Unsent { keys: BTreeSet::new(), size: 0, scans: scans.collect() };
         self.keys.iter().for_each(|key| backlog.add(key.clone()));
         while backlog.size <= MAX_BACKLOG {
             tokio::select! {
@@ -211,7 +211,7 @@ impl Watch {
     }
 
     /// Queues the keys that have changed. Returns false if the reader must begin anew, because all keys may be gone.
-    fn enqueue(&self, message: Push, backlog: &mut Backlog) -> bool {
+    fn enqueue(&self, message: Push, backlog: &mut Unsent) -> bool {
         let Push::Stale { keys, .. } = message else { return true };
         let Some(keys) = keys else {
             self.keys.iter().for_each(|key| backlog.add(key.clone()));
