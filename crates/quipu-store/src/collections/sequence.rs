@@ -22,7 +22,7 @@ use crate::causal::{Dot, History, Sides};
 pub(crate) enum Sequence<S: SimplePosition> {
     /// One chunk.
     Small(Box<[u8]>),
-    Large(Box<Chunks<S>>),
+    Large(Box<ChunkList<S>>),
 }
 
 impl<S: SimplePosition> Default for Sequence<S> {
@@ -264,7 +264,7 @@ impl<S: SimplePosition> Sequence<S> {
             if has_room(bytes, count - places.len(), new) {
                 return self.replace_here(chunk, places, new);
             }
-            *self = Self::Large(Chunks::of(std::mem::take(bytes).into_vec(), count).into());
+            *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), count).into());
         }
         if let Self::Large(large) = self {
             large.replace(chunk, places, new);
@@ -402,7 +402,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
 
 /// The chunks of a large list or stream.
 #[derive(Clone)]
-pub(crate) struct Chunks<S: SimplePosition> {
+pub(crate) struct ChunkList<S: SimplePosition> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
     cells: Slab<Vec<u8>>,
     /// The cells of the chunks, each with the number of its elements, in order.
@@ -419,7 +419,7 @@ fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]
     new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
 }
 
-impl<S: SimplePosition> Chunks<S> {
+impl<S: SimplePosition> ChunkList<S> {
     fn of(chunk: Vec<u8>, count: usize) -> Self {
         let mut large = Self { cells: Slab::default(), order: VecDeque::new(), len: 0, last: None };
         if count > 0 {
@@ -483,7 +483,7 @@ impl<S: SimplePosition> Chunks<S> {
         true
     }
 
-    /// Replaces elements of a chunk. If it becomes empty, [`Chunks::drop_empty`] must follow.
+    /// Replaces elements of a chunk. If it becomes empty, [`ChunkList::drop_empty`] must follow.
     fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         self.last = None;
         let (cell, count) = &mut self.order[chunk];
