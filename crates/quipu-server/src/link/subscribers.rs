@@ -18,16 +18,16 @@ const MAX_MESSAGE: usize = 1 << 16;
 const NAME_OVERHEAD: usize = 64;
 
 /// True for a pattern, and the name.
-type Name = (bool, Vec<u8>);
+type Topic = (bool, Vec<u8>);
 
 /// The subscribers that the two sites of a link know of.
 #[derive(Default)]
 pub(crate) struct Subscribers {
     /// The numbers at the other site.
-    theirs: BTreeMap<Name, u64>,
+    theirs: BTreeMap<Topic, u64>,
     /// The names whose number here has changed, each with true if the other site knows of no subscriber. `None` if that site runs
     /// an earlier release.
-    unsent: Option<BTreeMap<Name, bool>>,
+    unsent: Option<BTreeMap<Topic, bool>>,
 }
 
 impl Subscribers {
@@ -54,7 +54,7 @@ impl Subscribers {
             size += NAME_OVERHEAD + name.1.len();
             names.push(name);
         }
-        let number = |(is_pattern, name): &Name| channels.subscribers_of(*is_pattern, name) as u64;
+        let number = |(is_pattern, name): &Topic| channels.subscribers_of(*is_pattern, name) as u64;
         let numbers = names.iter().map(|name| (name.0, Bytes::new(&name.1), number(name)));
         Some(Message::Subscribers(numbers.collect()).encode())
     }
