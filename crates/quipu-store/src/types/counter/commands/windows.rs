@@ -39,7 +39,7 @@ struct WindowOptions {
 }
 
 impl WindowOptions {
-    fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
+    fn parse(args: &[&[u8]], now: u64, window: &TimeWindow) -> Result<Self> {
         let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::MISUSE) };
         let mut options = Self { at: now, seconds: window.seconds };
         for [option, value] in pairs {
@@ -91,7 +91,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let by = integer(args[1])?;
     let now = store.now();
-    let window = Window::read(store, key)?;
+    let window = TimeWindow::read(store, key)?;
     let options = WindowOptions::parse(&args[2..], now, &window)?;
     let sum = window.sum(now.saturating_sub(options.length()));
     // An event that comes too late belongs to no window.
@@ -114,7 +114,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
 }
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
-fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &WindowOptions) {
+fn begin_bucket(store: &mut Store, key: &[u8], window: &TimeWindow, begin: u64, options: &WindowOptions) {
     let time = options.length() + options.width();
     let now = store.now();
     for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
@@ -128,21 +128,21 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 
 /// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
 fn count(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let window = Window::read(store, args[0])?;
+    let window = TimeWindow::read(store, args[0])?;
     let now = store.now();
     let options = WindowOptions::parse(&args[1..], now, &window)?;
     reply(out, window.sum(now.saturating_sub(options.length())))
 }
 
 /// The content of a window.
-struct Window {
+struct TimeWindow {
     /// The beginnings and counts of all buckets.
     buckets: Vec<(u64, i64)>,
     /// The length.
     seconds: i64,
 }
 
-impl Window {
+impl TimeWindow {
     /// Reads a hash. One with anything else is no window, and must not be changed like one.
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
         let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
