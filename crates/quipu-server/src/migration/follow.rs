@@ -37,7 +37,7 @@ const RESUME_TIMEOUT: u64 = 5000;
 
 /// The state of the thread, for `INFO` and `ROLE`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum SyncStage {
     #[default]
     Connecting,
     Syncing,
@@ -53,7 +53,7 @@ pub(crate) struct FollowProgress(Mutex<FollowState>);
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 struct FollowState {
-    stage: Stage,
+    stage: SyncStage,
     /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
     is_leaving: bool,
     is_stopped: bool,
@@ -92,7 +92,7 @@ impl FollowProgress {
     /// unless this is called again.
     pub(crate) fn leave(self: Arc<Self>, source: Source) {
         let is_again = std::mem::replace(&mut self.state().is_leaving, true);
-        if is_again || self.stage() == Stage::Ended || !self.state().has_snapshot {
+        if is_again || self.stage() == SyncStage::Ended || !self.state().has_snapshot {
             return self.stop();
         }
         spawn(move || {
@@ -106,7 +106,7 @@ impl FollowProgress {
         });
     }
 
-    pub(crate) fn stage(&self) -> Stage {
+    pub(crate) fn stage(&self) -> SyncStage {
         self.state().stage
     }
 
@@ -118,10 +118,10 @@ impl FollowProgress {
     /// Writes the lines of `INFO` about the link.
     pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
         let FollowState { stage, offset, last_io, summary, problem, .. } = &*self.state();
-        let link = if *stage == Stage::Streaming { "up" } else { "down" };
+        let link = if *stage == SyncStage::Streaming { "up" } else { "down" };
         let silence = steady().saturating_sub(*last_io) / 1000;
         write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n")?;
-        write!(text, "master_sync_in_progress:{}\r\n", u8::from(*stage == Stage::Syncing))?;
+        write!(text, "master_sync_in_progress:{}\r\n", u8::from(*stage == SyncStage::Syncing))?;
         write!(text, "slave_repl_offset:{offset}\r\nslave_read_only:0\r\n")?;
         write!(text, "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n", summary.keys, summary.commands)?;
         write!(text, "master_sync_left_out:{}\r\n", summary.total_left_out())?;
@@ -182,12 +182,12 @@ impl FollowProgress {
             let is_same = id.is_none() || state.replication_id == *id;
             state.end = if is_same { *end } else { 0 };
             match state.stage {
-                Stage::Streaming if is_same && state.offset >= *end => return Some(true),
-                Stage::Streaming if is_same => linked = steady(),
-                Stage::Syncing => linked = steady(),
-                Stage::Connecting | Stage::Streaming if steady() < linked + RESUME_TIMEOUT => {}
-                Stage::Streaming => return None,
-                Stage::Connecting | Stage::Ended => break,
+                SyncStage::Streaming if is_same && state.offset >= *end => return Some(true),
+                SyncStage::Streaming if is_same => linked = steady(),
+                SyncStage::Syncing => linked = steady(),
+                SyncStage::Connecting | SyncStage::Streaming if steady() < linked + RESUME_TIMEOUT => {}
+                SyncStage::Streaming => return None,
+                SyncStage::Connecting | SyncStage::Ended => break,
             }
             drop(state);
             park_timeout(POLL_INTERVAL);
@@ -283,7 +283,7 @@ type LinkInput = Input<RedisLink>;
 impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
         self.last_heartbeat = steady();
-        if self.progress.stage() != Stage::Streaming {
+        if self.progress.stage() != SyncStage::Streaming {
             return self.stream.write_all(b"\n");
         }
         request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
@@ -295,12 +295,12 @@ impl Read for RedisLink {
         let deadline = steady() + SILENCE;
         loop {
             let stage = self.progress.stage();
-            if stage != Stage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
+            if stage != SyncStage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
                 self.heartbeat()?;
             }
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
-                Err(error) if is_timeout(&error) && stage != Stage::Streaming && steady() < deadline => {}
+                Err(error) if is_timeout(&error) && stage != SyncStage::Streaming && steady() < deadline => {}
                 Err(error) => return Err(error),
                 Ok(length) => {
                     self.progress.state().last_io = steady();
@@ -329,7 +329,7 @@ impl Follower {
             self.progress.fail(problem);
         }
         self.progress.disconnect();
-        self.progress.state().stage = Stage::Ended;
+        self.progress.state().stage = SyncStage::Ended;
     }
 
     fn follow_to_end(&mut self) -> Result<(), LinkEnd> {
@@ -343,7 +343,7 @@ impl Follower {
             };
             self.progress.disconnect();
             self.progress.state().problem = problem;
-            self.progress.state().stage = Stage::Connecting;
+            self.progress.state().stage = SyncStage::Connecting;
             self.finish(&mut import)?;
             import.count_evicted()?;
             park_timeout(Duration::from_millis(INTERVAL));
@@ -440,7 +440,7 @@ impl Follower {
         if is_again {
             import.start_again()?;
         }
-        self.progress.state().stage = Stage::Syncing;
+        self.progress.state().stage = SyncStage::Syncing;
         // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
@@ -476,7 +476,7 @@ impl Follower {
     fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), LinkEnd> {
         self.finish(import)?;
         self.progress.state().problem.clear();
-        self.progress.state().stage = Stage::Streaming;
+        self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
         let begin = self.arrived.wrapping_sub(input.place());
         let mut batch = Batch::default();

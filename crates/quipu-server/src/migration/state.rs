@@ -8,7 +8,7 @@ use std::{fmt, fs, io};
 
 use quipu_site::IN_SYNC;
 
-use super::follow::{FollowProgress, Follower, Stage, Target};
+use super::follow::{FollowProgress, Follower, SyncStage, Target};
 use super::source::Source;
 use crate::logging::{Level, Logger};
 
@@ -88,7 +88,7 @@ impl Migration {
         let (problem, summary) = progress.report();
         if !problem.is_empty() {
             logger.link_state(&source, &problem);
-        } else if stage == Stage::Streaming {
+        } else if stage == SyncStage::Streaming {
             logger.link_state(&source, IN_SYNC);
         }
         for (reason, left_out) in &summary.left_out {
@@ -97,7 +97,7 @@ impl Migration {
                 logger.log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
             }
         }
-        let has_ended = stage == Stage::Ended && progress.is_stopped();
+        let has_ended = stage == SyncStage::Ended && progress.is_stopped();
         if has_ended {
             logger.forget(&source);
             remove_marker(directory, logger);

@@ -8,7 +8,7 @@ use quipu_store::Output;
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
-use crate::migration::follow::{Stage, Target};
+use crate::migration::follow::{SyncStage, Target};
 use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
 use crate::server::Server;
@@ -91,7 +91,7 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
     let port =
         integer(args[1]).ok().and_then(|port| u16::try_from(port).ok()).ok_or("ERR Invalid master port")?;
     if let Some(Following { source, .. }) =
-        following.filter(|following| following.progress.stage() != Stage::Ended)
+        following.filter(|following| following.progress.stage() != SyncStage::Ended)
     {
         return if source.host == host && source.port == port {
             Ok(Response::status("OK Already connected to specified master"))
@@ -122,9 +122,9 @@ pub(super) fn role(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]
         }
         Some(Following { source, progress, .. }) => {
             let state = match progress.stage() {
-                Stage::Connecting | Stage::Ended => "connect",
-                Stage::Syncing => "sync",
-                Stage::Streaming => "connected",
+                SyncStage::Connecting | SyncStage::Ended => "connect",
+                SyncStage::Syncing => "sync",
+                SyncStage::Streaming => "connected",
             };
             ((source.host.clone(), source.port), state, progress.offset())
         }
