@@ -227,7 +227,7 @@ impl FollowProgress {
 }
 
 /// This server, as the thread reaches it.
-pub(crate) struct Target {
+pub(crate) struct Loopback {
     address: String,
     password: Option<String>,
     port: u16,
@@ -235,7 +235,7 @@ pub(crate) struct Target {
     slots: Option<Vec<RangeInclusive<u16>>>,
 }
 
-impl Target {
+impl Loopback {
     pub(crate) fn new(config: &Config, port: u16, held: &[u16]) -> Self {
         let bound = config.bind.first().copied().filter(|address| !address.is_unspecified());
         let address = SocketAddr::new(bound.unwrap_or(Ipv4Addr::LOCALHOST.into()), port).to_string();
@@ -313,14 +313,14 @@ impl Read for RedisLink {
 
 pub(super) struct Follower {
     source: Source,
-    target: Target,
+    target: Loopback,
     progress: Arc<FollowProgress>,
     /// The offset up to which commands are sent to this server. It may not have executed them yet.
     arrived: u64,
 }
 
 impl Follower {
-    pub(super) const fn new(source: Source, target: Target, progress: Arc<FollowProgress>) -> Self {
+    pub(super) const fn new(source: Source, target: Loopback, progress: Arc<FollowProgress>) -> Self {
         Self { source, target, progress, arrived: 0 }
     }
 

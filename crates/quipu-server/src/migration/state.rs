@@ -8,7 +8,7 @@ use std::{fmt, fs, io};
 
 use quipu_site::IN_SYNC;
 
-use super::follow::{FollowProgress, Follower, SyncStage, Target};
+use super::follow::{FollowProgress, Follower, Loopback, SyncStage};
 use super::source::Source;
 use crate::logging::{Level, Logger};
 
@@ -53,7 +53,7 @@ impl Migration {
     pub(crate) fn follow(
         &mut self,
         source: Source,
-        target: Target,
+        target: Loopback,
         ranges: Vec<u16>,
         directory: &Path,
     ) -> io::Result<()> {

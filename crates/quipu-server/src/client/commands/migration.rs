@@ -8,7 +8,7 @@ use quipu_store::Output;
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
-use crate::migration::follow::{SyncStage, Target};
+use crate::migration::follow::{Loopback, SyncStage};
 use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
 use crate::server::Server;
@@ -106,7 +106,7 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
     let setting = |name: &str| server.tunables.ignored.get(name).cloned().unwrap_or_default();
     let source = Source { host, port, user: setting("masteruser"), password: setting("masterauth") };
     let held = server.shards.ranges();
-    let target = Target::new(&server.global.config, server.startup.port, &held);
+    let target = Loopback::new(&server.global.config, server.startup.port, &held);
     let started = server.global.migration.follow(source, target, held, shard.directory());
     started.map_err(|error| format!("ERR cannot write to the data directory: {error}"))?;
     OK
