@@ -119,7 +119,7 @@ impl From<io::Error> for ImportError {
 }
 
 /// A command whose reply has not arrived.
-enum Pending {
+enum Awaited {
     /// The beginning of a key.
     Key(Vec<u8>),
     /// More of a key.
@@ -145,10 +145,10 @@ enum Receiver {
 pub struct Import {
     receiver: Receiver,
     /// The commands without a reply, with their sizes, and the sum of these.
-    pending: VecDeque<(Pending, usize)>,
+    pending: VecDeque<(Awaited, usize)>,
     bytes: usize,
     /// The commands that the server has queued for `EXEC`.
-    queued: Vec<Pending>,
+    queued: Vec<Awaited>,
     latest: Reply,
     /// True if keys that exist are replaced.
     replaces: bool,
@@ -174,7 +174,7 @@ impl Import {
         let mut import = Self::to(Receiver::Server(Pipe::new(server)?), replaces);
         if let Some(password) = password.filter(|password| !password.is_empty()) {
             // A server without a password refuses it, and accepts all other commands.
-            import.send(&[b"AUTH", password.as_bytes()], Pending::Query)?;
+            import.send(&[b"AUTH", password.as_bytes()], Awaited::Query)?;
         }
         import.ask(&[b"PING"])?;
         import.evicted = import.evictions()?;
@@ -250,7 +250,7 @@ impl Import {
 
     /// Sends a command, and waits for its reply.
     fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
-        self.send(args, Pending::Query)?;
+        self.send(args, Awaited::Query)?;
         self.finish()?;
         Ok(std::mem::replace(&mut self.latest, Reply::Null))
     }
@@ -268,14 +268,14 @@ impl Import {
     pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
         self.is_replaying = true;
         self.database = 0;
-        self.send(&[REPLAY, b"BEGIN"], Pending::Required)?;
+        self.send(&[REPLAY, b"BEGIN"], Awaited::Required)?;
         self.finish()
     }
 
     /// Waits until the server has released the TTLs.
     pub(super) fn end_replay(&mut self) -> Result<(), ImportError> {
         while self.is_replaying {
-            self.send(&[REPLAY, b"END"], Pending::Required)?;
+            self.send(&[REPLAY, b"END"], Awaited::Required)?;
             self.finish()?;
             self.is_replaying = self.latest == Reply::Integer(1);
         }
@@ -284,10 +284,10 @@ impl Import {
 
     /// Removes all keys, and forgets what was left out of them.
     pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
-        self.send(&[REPLAY, b"0", b"FLUSHALL"], Pending::Required)?;
+        self.send(&[REPLAY, b"0", b"FLUSHALL"], Awaited::Required)?;
         self.finish()?;
         if self.summary.libraries > 0 {
-            self.send(&[b"FUNCTION", b"FLUSH"], Pending::Required)?;
+            self.send(&[b"FUNCTION", b"FLUSH"], Awaited::Required)?;
         }
         self.evicted = self.evictions()?;
         self.summary = Summary::default();
@@ -344,7 +344,7 @@ impl Import {
             Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
             Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
             Item::Value(chunk) => self.add_key(chunk, version),
-            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Pending::Library),
+            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Awaited::Library),
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
                 if self.takes(&name) {
@@ -374,7 +374,7 @@ impl Import {
         let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
         let args: [&[u8]; 6] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
         let args = &args[..if self.replaces { 6 } else { 5 }];
-        self.send_to(chunk.database, args, Pending::Key(chunk.key.clone()))?;
+        self.send_to(chunk.database, args, Awaited::Key(chunk.key.clone()))?;
         if chunk.has_more {
             self.finish()?;
             self.has_begun = !matches!(self.latest, Reply::Error(_));
@@ -409,13 +409,13 @@ impl Import {
         };
         if !args.is_empty() {
             let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
-            self.send_to(chunk.database, &args, Pending::More(chunk.key.clone()))?;
+            self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
         if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
             // If the key has expired meanwhile, this chunk has created it again without a TTL.
             let expiry = expiry.to_string();
             let args: [&[u8]; 3] = [b"PEXPIREAT", &chunk.key, expiry.as_bytes()];
-            self.send_to(chunk.database, &args, Pending::More(chunk.key.clone()))?;
+            self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
         Ok(())
     }
@@ -424,13 +424,13 @@ impl Import {
     pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
         let is_transaction = commands.len() > 1;
         if is_transaction {
-            self.send(&[b"MULTI"], Pending::Required)?;
+            self.send(&[b"MULTI"], Awaited::Required)?;
         }
         for command in commands {
             self.run_one(&command.iter().collect::<Vec<_>>())?;
         }
         if is_transaction {
-            self.send(&[b"EXEC"], Pending::Exec)?;
+            self.send(&[b"EXEC"], Awaited::Exec)?;
         }
         Ok(())
     }
@@ -460,19 +460,19 @@ impl Import {
             }
             // No key is in that database.
             Some(Treatment::ChangesDatabase) if self.database >= DATABASES as u64 => Ok(()),
-            Some(Treatment::ChangesAllDatabases) => self.send_to(0, args, Pending::Command(label())),
-            Some(Treatment::LoadsCode) => self.send(args, Pending::Command(label())),
+            Some(Treatment::ChangesAllDatabases) => self.send_to(0, args, Awaited::Command(label())),
+            Some(Treatment::LoadsCode) => self.send(args, Awaited::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
             Some(Treatment::Publishes) if args.len() == 3 && self.takes(args[1]) => {
-                self.send(args, Pending::Command(label()))
+                self.send(args, Awaited::Command(label()))
             }
             // These change no data.
             Some(Treatment::Publishes | Treatment::Ignored) => Ok(()),
             _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
             _ if !self.has_database(self.database, key) => Ok(()),
             _ if is_eval && !self.takes(key) => Ok(()),
-            _ if is_eval => self.send_plain(self.database, args, Pending::Command(label())),
-            _ => self.send_to(self.database, args, Pending::Command(label())),
+            _ if is_eval => self.send_plain(self.database, args, Awaited::Command(label())),
+            _ => self.send_to(self.database, args, Awaited::Command(label())),
         }
     }
 
@@ -490,7 +490,7 @@ impl Import {
     }
 
     /// Sends a command for a database.
-    fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
+    fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         if !self.is_replaying {
             return self.send_plain(database, args, kind);
         }
@@ -498,7 +498,7 @@ impl Import {
     }
 
     /// Sends a command for a database without `QUIPU.REPLAY`, as an ordinary client does.
-    fn send_plain(&mut self, database: u64, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
+    fn send_plain(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         if self.selected != database {
             if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
                 return self.count_reply(kind, Reply::Error(error));
@@ -508,7 +508,7 @@ impl Import {
         self.send(args, kind)
     }
 
-    fn send(&mut self, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
+    fn send(&mut self, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         while self.pending.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
             self.receive()?;
         }
@@ -534,13 +534,13 @@ impl Import {
     }
 
     /// Counts the result of a command.
-    fn count_reply(&mut self, kind: Pending, reply: Reply) -> Result<(), ImportError> {
+    fn count_reply(&mut self, kind: Awaited, reply: Reply) -> Result<(), ImportError> {
         match (kind, &reply) {
             (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
                 return Err(ImportError::Refused(error.clone()));
             }
             (kind, Reply::Status(status)) if status == "QUEUED" => self.queued.push(kind),
-            (Pending::Exec, _) => {
+            (Awaited::Exec, _) => {
                 for (at, kind) in std::mem::take(&mut self.queued).into_iter().enumerate() {
                     let part = match &reply {
                         Reply::Array(parts) if at < parts.len() => parts[at].clone(),
@@ -550,18 +550,18 @@ impl Import {
                     self.count_reply(kind, part)?;
                 }
             }
-            (Pending::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
-            (Pending::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
+            (Awaited::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
+            (Awaited::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
                 self.leave_out("already there (use --replace)", &key);
             }
-            (Pending::Key(name) | Pending::More(name) | Pending::Command(name), Reply::Error(error)) => {
+            (Awaited::Key(name) | Awaited::More(name) | Awaited::Command(name), Reply::Error(error)) => {
                 self.leave_out(error, &name);
             }
-            (Pending::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
-            (Pending::Key(_), _) => self.summary.keys += 1,
-            (Pending::Library, _) => self.summary.libraries += 1,
-            (Pending::Command(_), _) => self.summary.commands += 1,
-            (Pending::More(_) | Pending::Required | Pending::Query, _) => {}
+            (Awaited::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
+            (Awaited::Key(_), _) => self.summary.keys += 1,
+            (Awaited::Library, _) => self.summary.libraries += 1,
+            (Awaited::Command(_), _) => self.summary.commands += 1,
+            (Awaited::More(_) | Awaited::Required | Awaited::Query, _) => {}
         }
         self.latest = reply;
         Ok(())
