@@ -16,7 +16,7 @@ use crate::varint::{read, unzigzag, write, zigzag};
 /// Longest beginning that a key takes from the previous one, in bytes.
 const COMMON: usize = 64;
 
-/// Maximum number of increments in a [`Batch`].
+/// Maximum number of increments in a [`Lookahead`].
 const BATCH: usize = 32;
 
 #[derive(Default)]
@@ -78,14 +78,14 @@ impl Increment<'_> {
 
 /// Decoded increments whose keys are looked up together.
 #[derive(Default)]
-pub(crate) struct Batch {
+pub(crate) struct Lookahead {
     /// The keys, one after the other.
     keys: Vec<u8>,
     /// For each increment: the end of its key, and both sums.
     increments: Vec<(usize, i64, i64)>,
 }
 
-impl Batch {
+impl Lookahead {
     /// Replaces the content with the next increments. Returns false if there are none.
     pub(crate) fn fill(&mut self, increments: &mut IncrementReader<'_>) -> bool {
         self.keys.clear();
@@ -184,7 +184,7 @@ mod tests {
         }
         assert!(decoded.next().is_none());
         let mut all = reader();
-        let mut batch = Batch::default();
+        let mut batch = Lookahead::default();
         assert!(batch.fill(&mut all));
         assert!(batch.iter().map(|one| (one.key, one.total, one.before)).eq(increments));
         assert!(!batch.fill(&mut all));

@@ -15,7 +15,7 @@ use crate::database::RESERVED;
 use crate::format::{FORMAT, OLDEST};
 use crate::types::Change;
 use increments::IncrementReader;
-pub(crate) use increments::{Batch, Increment, IncrementWriter};
+pub(crate) use increments::{Increment, IncrementWriter, Lookahead};
 
 /// Approximate size of an encoded header, in bytes.
 const HEADER: usize = 64;

@@ -12,7 +12,7 @@ use super::writes::TIMES;
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::TIMED;
-use crate::frame::{Batch, Frame, FrameError, Header, Parsed, header};
+use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object};
 use crate::number::Number;
 use crate::types::string::Scalar;
@@ -242,7 +242,7 @@ impl Store {
             }
         }
         let mut number = header.first + (header.count - header.increments);
-        let mut batch = Batch::default();
+        let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
             self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
             for (index, increment) in batch.iter().enumerate() {
