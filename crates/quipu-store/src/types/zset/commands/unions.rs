@@ -25,13 +25,13 @@ pub(crate) enum Operation {
 
 /// A set under a key, of either type. A missing key is an empty one.
 #[derive(Clone, Copy)]
-enum Source<'a> {
+enum Operand<'a> {
     None,
     Set(&'a Members),
     Sorted(&'a SortedSet),
 }
 
-impl<'a> Source<'a> {
+impl<'a> Operand<'a> {
     fn of(store: &'a Store, key: &[u8]) -> Result<Self> {
         let Some(content) = store.get(key) else { return Ok(Self::None) };
         match content.kind() {
@@ -134,7 +134,7 @@ fn combine<'a>(
     }
     let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(ErrorReply::SYNTAX)?;
-    let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
+    let sources = keys.iter().map(|key| Operand::of(store, key)).collect::<Result<Vec<_>>>()?;
     let options = UnionOptions::parse(rest, keys.len(), operation, purpose)?;
     let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
     if operation != Operation::Difference {
@@ -142,7 +142,7 @@ fn combine<'a>(
         ordered::sort_by_key(&mut sources, |(source, _)| source.len());
     }
     let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
-    let weighted = |(source, weight): (Source<'a>, f64)| {
+    let weighted = |(source, weight): (Operand<'a>, f64)| {
         source.members().map(move |(member, score)| (member, number(score * weight)))
     };
     let (first, others) = sources.split_first().ok_or(ErrorReply::SYNTAX)?;
