@@ -55,7 +55,7 @@ pub(crate) struct Bucket {
     /// The beginning of the ids of this site's snapshots. `None` if it writes nothing.
     author: Option<String>,
     loading: Mutex<Option<Object>>,
-    saving: Mutex<Option<Saving>>,
+    saving: Mutex<Option<Upload>>,
     /// True if this session has found a complete snapshot.
     had_snapshot: Cell<bool>,
     /// The unfinished snapshots, and the time since which they have not changed.
@@ -63,7 +63,7 @@ pub(crate) struct Bucket {
 }
 
 /// A snapshot that is being written.
-struct Saving {
+struct Upload {
     id: String,
     /// The sequence number of the meta message that it replaces.
     replaces: u64,
@@ -175,7 +175,7 @@ impl Bucket {
         Ok(())
     }
 
-    async fn begin(&self) -> Result<Saving, NatsError> {
+    async fn begin(&self) -> Result<Upload, NatsError> {
         let content = self.content().await?;
         let author = self.author.as_deref().unwrap_or_default();
         // Otherwise a site that is interrupted again and again would fill the bucket.
@@ -183,10 +183,10 @@ impl Bucket {
         let replaces =
             if has_own { self.clean(content).await?.ok_or_else(overtaken)? } else { content.sequence };
         let id = format!("{author}{:016x}", fastrand::u64(..));
-        Ok(Saving { id, replaces, digest: Sha256::new(), size: 0, chunks: 0 })
+        Ok(Upload { id, replaces, digest: Sha256::new(), size: 0, chunks: 0 })
     }
 
-    async fn end(&self, saving: &Saving) -> Result<(), NatsError> {
+    async fn end(&self, saving: &Upload) -> Result<(), NatsError> {
         let meta = json!({
             "name": OBJECT,
             "bucket": self.name,
