@@ -73,7 +73,7 @@ struct Upload {
 }
 
 /// The content of the bucket.
-struct Content {
+struct Listing {
     /// The meta message and its sequence number, or 0.
     meta: Value,
     sequence: u64,
@@ -205,7 +205,7 @@ impl Bucket {
     }
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
-    async fn clean(&self, content: Content) -> Result<Option<u64>, NatsError> {
+    async fn clean(&self, content: Listing) -> Result<Option<u64>, NatsError> {
         let none = || json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true });
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
@@ -233,7 +233,7 @@ impl Bucket {
         self.traffic.request(purge, "cannot remove an old snapshot").await.map(drop)
     }
 
-    async fn content(&self) -> Result<Content, NatsError> {
+    async fn content(&self) -> Result<Listing, NatsError> {
         let (mut sequence, mut meta) = self.meta().await?;
         loop {
             let mut chunks = self.chunks().await?;
@@ -248,7 +248,7 @@ impl Bucket {
                 }
             }
             chunks.retain(|(id, _)| meta["nuid"] != **id);
-            return Ok(Content { meta, sequence, is_complete, unfinished: chunks });
+            return Ok(Listing { meta, sequence, is_complete, unfinished: chunks });
         }
     }
 
