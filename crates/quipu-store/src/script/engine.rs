@@ -34,7 +34,7 @@ thread_local! {
 }
 
 /// An interpreter that a script uses. Others can use it afterwards.
-pub(super) struct Engine {
+pub(super) struct Lease {
     /// `None` only while it is dropped.
     inner: Option<Box<Interpreter>>,
 }
@@ -52,7 +52,7 @@ pub(super) struct Interpreter {
     pub(super) redis: [Value; 3],
 }
 
-impl std::ops::Deref for Engine {
+impl std::ops::Deref for Lease {
     type Target = Interpreter;
 
     fn deref(&self) -> &Interpreter {
@@ -60,13 +60,13 @@ impl std::ops::Deref for Engine {
     }
 }
 
-impl std::ops::DerefMut for Engine {
+impl std::ops::DerefMut for Lease {
     fn deref_mut(&mut self) -> &mut Interpreter {
         self.inner.as_mut().expect("an engine has its interpreter until it is dropped")
     }
 }
 
-impl Drop for Engine {
+impl Drop for Lease {
     fn drop(&mut self) {
         if let Some(mut inner) = self.inner.take() {
             inner.names.iter().for_each(|name| inner.machine.globals().set(name.clone(), Value::Nil));
@@ -76,7 +76,7 @@ impl Drop for Engine {
     }
 }
 
-impl Engine {
+impl Lease {
     /// Takes the thread's interpreter, or makes one.
     pub(super) fn take(rng: &mut fastrand::Rng) -> Self {
         let inner = IDLE.take().unwrap_or_else(|| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quipu_rdb::{libraries, seal_libraries};
 
-use super::engine::Engine;
+use super::engine::Lease;
 use super::{DirectCaller, SLICE, Script, library};
 use crate::database::Database;
 use crate::protocol::{ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
@@ -134,7 +134,7 @@ fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
 
 /// Runs a library, and returns the functions that it has registered.
 fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> {
-    let mut engine = Engine::take(&mut store.rng);
+    let mut engine = Lease::take(&mut store.rng);
     engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
     let mut script = Script::new(engine, String::new(), ScriptFlags::default(), true)?;
     script.state.registry = Some(script.engine.registry());
@@ -207,7 +207,7 @@ impl Script {
     ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or("ERR Function not found")?;
-        let mut engine = Engine::take(&mut store.rng);
+        let mut engine = Lease::take(&mut store.rng);
         engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
         let mut script = Self::new(engine, function.name, ScriptFlags(Some(function.flags)), is_read_only)?;
         script.state.registry = Some(script.engine.registry());

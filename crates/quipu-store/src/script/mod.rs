@@ -31,7 +31,7 @@ use crate::store::Store;
 use crate::store::scripts::cache::Cache;
 use crate::store::scripts::{Hash, ScriptFlags, ScriptSource, hash};
 use context::{Context, ScriptState};
-use engine::Engine;
+use engine::Lease;
 pub use functions::run_function_command;
 use replies::{Types, reply};
 
@@ -137,7 +137,7 @@ impl Caller for DirectCaller<'_> {
 
 /// A script that runs.
 pub struct Script {
-    engine: Engine,
+    engine: Lease,
     /// The hash of the script, or the name of the function.
     name: String,
     state: ScriptState,
@@ -155,7 +155,7 @@ impl Script {
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
     pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
-        let checked = Engine::take(&mut store.rng).program(&hash, text, false);
+        let checked = Lease::take(&mut store.rng).program(&hash, text, false);
         checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|error| error.to_string())?;
         Ok(hash)
     }
@@ -163,7 +163,7 @@ impl Script {
     /// Forgets all scripts.
     pub fn forget_all(store: &mut Store) {
         store.scripts.cache = Cache::default();
-        Engine::take(&mut store.rng).forget_programs();
+        Lease::take(&mut store.rng).forget_programs();
     }
 
     /// Returns true if the script that a command runs has the flag `no-cluster`. `script` is the first argument.
@@ -188,7 +188,7 @@ impl Script {
         if source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
-        let mut engine = Engine::take(&mut store.rng);
+        let mut engine = Lease::take(&mut store.rng);
         let (hash, (program, flags)) = if source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
             (hash, engine.program(&hash, text, false)?)
@@ -203,7 +203,7 @@ impl Script {
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
-    fn new(engine: Engine, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
+    fn new(engine: Lease, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
         if is_read_only && flags.is_writer() {
             return Err("ERR Can not execute a script with write flag using *_ro command.".into());
         }
