@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use super::fan_out;
 use super::session::Session;
 use super::wait_for::WaitFor;
-use crate::net::resp::{Args, Request, parse, parse_similar};
+use crate::net::resp::{RawArgs, Request, parse, parse_similar};
 use crate::server::Server;
 
 /// Maximum number of commands that are read before the first of them is executed.
@@ -63,7 +63,7 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             }
             at += length;
         }
-        let arg = |args: &Args<'a>, index| args.get(index).copied().unwrap_or_default();
+        let arg = |args: &RawArgs<'a>, index| args.get(index).copied().unwrap_or_default();
         if !server.shards.has_several() {
             let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
             server.shards.first_mut().site.store.keys.find_cells(names);
@@ -92,7 +92,7 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
 fn read_ahead<'a>(
     mut input: &'a [u8],
     is_authorized: bool,
-    commands: &mut SmallVec<[(Args<'a>, usize); AHEAD]>,
+    commands: &mut SmallVec<[(RawArgs<'a>, usize); AHEAD]>,
 ) {
     commands.clear();
     // The password changes the limits for later commands.

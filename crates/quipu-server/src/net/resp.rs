@@ -25,13 +25,13 @@ const MAX_UNAUTHENTICATED_ARGS: usize = 10;
 const MIN_ARG_SIZE: usize = 6;
 
 /// The arguments of a command, in the buffer that they were read into.
-pub(crate) type Args<'a> = SmallVec<[&'a [u8]; 4]>;
+pub(crate) type RawArgs<'a> = SmallVec<[&'a [u8]; 4]>;
 
 /// The result of reading the beginning of a buffer.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request<'a> {
     /// A whole command, and the number of bytes that it takes.
-    Command(Args<'a>, usize),
+    Command(RawArgs<'a>, usize),
     /// A whole command as a line of text, and the number of bytes that it takes.
     Line(Vec<Vec<u8>>, usize),
     /// An incomplete command, and the least number of bytes that it has in total.
@@ -52,7 +52,11 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
 /// Reads a command whose arguments are as long as those of the previous one, as in most pipelines. `args` are the previous
 /// ones, in the bytes `previous`. Returns `None` for any other input.
 #[inline]
-pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a [u8]) -> Option<Args<'a>> {
+pub(crate) fn parse_similar<'a>(
+    previous: &'a [u8],
+    args: &RawArgs<'a>,
+    buffer: &'a [u8],
+) -> Option<RawArgs<'a>> {
     let next = buffer.get(..previous.len())?;
     let offset = |arg: &[u8]| arg.as_ptr().addr() - previous.as_ptr().addr();
     // Often only the last argument differs.
@@ -60,7 +64,7 @@ pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a
     let only_last_differs = next[..last] == previous[..last];
     let mut similar = match args.len() {
         // This needs no call that copies.
-        few @ ..=4 => Args::from_buf_and_len([&[]; 4], few),
+        few @ ..=4 => RawArgs::from_buf_and_len([&[]; 4], few),
         _ => args.clone(),
     };
     let mut at = 0;
@@ -90,7 +94,7 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     if !is_authorized && count > MAX_UNAUTHENTICATED_ARGS {
         return invalid("unauthenticated multibulk length");
     }
-    let mut args = Args::new();
+    let mut args = RawArgs::new();
     for left in (0..count).rev() {
         match buffer.get(at) {
             None => return Request::Partial(at + MIN_ARG_SIZE * (left + 1)),
