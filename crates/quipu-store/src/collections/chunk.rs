@@ -238,12 +238,12 @@ impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
 }
 
 /// Encodes elements one after the other.
-pub(crate) struct Writer<S: SimplePosition> {
+pub(crate) struct Encoder<S: SimplePosition> {
     pub(crate) bytes: Vec<u8>,
     last: S::Last,
 }
 
-impl<S: SimplePosition> Writer<S> {
+impl<S: SimplePosition> Encoder<S> {
     pub(crate) fn new() -> Self {
         Self::after(Vec::new(), S::Last::default())
     }
@@ -284,7 +284,7 @@ pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usiz
     let mut old = Elements::<S>::new(chunk);
     (0..range.start).for_each(|_| _ = old.next());
     let from = chunk.len() - old.rest.len();
-    let mut writer = Writer::after(Vec::new(), old.last);
+    let mut writer = Encoder::after(Vec::new(), old.last);
     range.clone().for_each(|_| _ = old.next());
     for element in new {
         writer.add(element);

@@ -12,7 +12,7 @@ use std::ops::Range;
 use serde_bytes::Bytes;
 
 use super::block::{BYTES, ENTRIES, OVERHEAD};
-use super::chunk::{Element, Elements, SimplePosition, Write, Writer, replace};
+use super::chunk::{Element, Elements, Encoder, SimplePosition, Write, replace};
 use super::container::Container;
 use super::lazy_free::LARGE;
 use super::slab::Slab;
@@ -469,7 +469,7 @@ impl<S: SimplePosition> ChunkList<S> {
         if elements[0].compare(&at.into()).is_le() {
             return false;
         }
-        let mut writer = Writer::after(std::mem::take(chunk), last);
+        let mut writer = Encoder::after(std::mem::take(chunk), last);
         for element in elements {
             writer.add(element);
         }
@@ -508,14 +508,14 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Inserts chunks of these elements before a chunk.
     fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
         self.last = None;
-        let mut writer = Writer::new();
+        let mut writer = Encoder::new();
         let mut count = 0;
         for (at, element) in elements.iter().enumerate() {
             writer.add(element);
             count += 1;
             let next = elements.get(at + 1..at + 2);
             if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
-                let mut bytes = std::mem::replace(&mut writer, Writer::new()).bytes;
+                let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
                 bytes.shrink_to_fit();
                 self.order.insert(chunk, (self.cells.insert(bytes), count));
                 (chunk, count) = (chunk + 1, 0);
@@ -528,7 +528,7 @@ impl<S: SimplePosition> ChunkList<S> {
     fn split(&mut self, chunk: usize, at: usize) {
         let (cell, count) = self.order[chunk];
         let Some(bytes) = self.cells.get_mut(cell) else { return };
-        let mut writer = Writer::new();
+        let mut writer = Encoder::new();
         Elements::<S>::new(bytes).skip(at).for_each(|element| writer.add(&element));
         replace::<S>(bytes, &(at..count), &[]);
         bytes.shrink_to_fit();
