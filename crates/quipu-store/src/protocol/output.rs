@@ -180,11 +180,11 @@ impl Output for Replies {
 
 /// Replies as bytes, which another site can [play].
 #[derive(Clone, Debug, Default)]
-pub struct Recording(pub Vec<u8>, Room);
+pub struct Recording(pub Vec<u8>, Capacity);
 
 /// The room in a [`Recording`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Room {
+enum Capacity {
     #[default]
     Unlimited,
     /// The recording ends at about this length, unless it has only one part.
@@ -197,9 +197,9 @@ impl Recording {
     /// Records a reply if the whole recording then has about `limit` bytes at most, or only one part. Returns false otherwise.
     pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
         let begin = self.0.len();
-        self.1 = Room::Until(limit);
+        self.1 = Capacity::Until(limit);
         reply(self);
-        let fits = std::mem::take(&mut self.1) != Room::Exceeded;
+        let fits = std::mem::take(&mut self.1) != Capacity::Exceeded;
         if !fits {
             self.0.truncate(begin);
             self.0.shrink_to_fit();
@@ -212,8 +212,8 @@ impl Recording {
             ReplyPart::Bulk { bytes } | ReplyPart::Verbatim { bytes, .. } => self.0.len() + bytes.len(),
             _ => self.0.len(),
         };
-        if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
-            self.1 = Room::Exceeded;
+        if self.is_full() || matches!(self.1, Capacity::Until(limit) if end > limit && !self.0.is_empty()) {
+            self.1 = Capacity::Exceeded;
             return;
         }
         let bytes = std::mem::take(&mut self.0);
@@ -232,7 +232,7 @@ macro_rules! reply_parts {
 
         impl Output for Recording {
             fn is_full(&self) -> bool {
-                self.1 == Room::Exceeded
+                self.1 == Capacity::Exceeded
             }
 
             $(fn $method<'a>(&mut self, $($arg: $type),*) {
