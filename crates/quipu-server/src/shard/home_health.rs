@@ -30,12 +30,12 @@ pub(crate) struct HomeHealth {
     since: Option<u64>,
     /// The problems that were logged last.
     logged: Vec<String>,
-    mark: Mark,
+    mark: BehindMark,
 }
 
 /// The state of the directory's [mark](mark_behind).
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Mark {
+enum BehindMark {
     /// The start may have left the mark.
     #[default]
     Inherited,
@@ -97,16 +97,16 @@ impl HomeHealth {
         let mark = |behind| mark_behind(&Directory(directory.to_owned()), behind).is_ok();
         let has_problem = wal.disk().has_problem();
         self.mark = match self.mark {
-            Mark::Set if has_problem => Mark::Set,
-            _ if has_problem && has_others && mark(true) => Mark::Set,
-            Mark::Inherited | Mark::Set if !has_problem && !site.is_behind() => {
+            BehindMark::Set if has_problem => BehindMark::Set,
+            _ if has_problem && has_others && mark(true) => BehindMark::Set,
+            BehindMark::Inherited | BehindMark::Set if !has_problem && !site.is_behind() => {
                 wal.disk().sync();
-                Mark::Until(wal.end())
+                BehindMark::Until(wal.end())
             }
-            Mark::Until(end) if wal.synced() >= end && mark(false) => Mark::Removed,
+            BehindMark::Until(end) if wal.synced() >= end && mark(false) => BehindMark::Removed,
             unchanged => unchanged,
         };
-        site.note_marked(self.mark == Mark::Set);
+        site.note_marked(self.mark == BehindMark::Set);
     }
 }
 
