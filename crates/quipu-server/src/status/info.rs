@@ -41,10 +41,10 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
 }
 
 /// Writes one section.
-type Section = fn(&Server, &mut Info);
+type InfoSection = fn(&Server, &mut Info);
 
 /// The sections that `INFO` shows without arguments.
-const DEFAULT_SECTIONS: &[(&str, Section)] = &[
+const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -58,7 +58,7 @@ const DEFAULT_SECTIONS: &[(&str, Section)] = &[
     ("Keyspace", keyspace),
 ];
 /// The sections that are only shown on request, as in Redis.
-const EXTRA_SECTIONS: &[(&str, Section)] = &[
+const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
     ("Commandstats", |server, info| _ = server.command_stats.write_calls(&mut info.0)),
     ("Latencystats", |server, info| _ = server.command_stats.write_latencies(&mut info.0)),
 ];
