@@ -20,14 +20,14 @@ const MAX_WALKED: usize = 64;
 /// The incarnations that have added entries.
 #[derive(Clone, Default)]
 pub(super) struct Authors {
-    spans: Vec<Span>,
+    spans: Vec<IdBounds>,
     /// Built when the lag of a group first needs it, and updated from then on.
     index: OnceLock<Box<LagIndex>>,
 }
 
 /// Bounds for the entries of one incarnation. Removals do not narrow them.
 #[derive(Clone)]
-struct Span {
+struct IdBounds {
     incarnation: Incarnation,
     /// The lowest and the highest number of a change.
     numbers: (u64, u64),
@@ -62,7 +62,8 @@ impl Authors {
             span.arrival = span.arrival.max(write.time);
         } else {
             self.spans.reserve_exact(1);
-            let span = Span { incarnation, numbers: (number, number), ids: (id, id), arrival: write.time };
+            let span =
+                IdBounds { incarnation, numbers: (number, number), ids: (id, id), arrival: write.time };
             self.spans.push(span);
         }
         match self.index.get_mut() {
@@ -149,7 +150,7 @@ impl Stream {
             return self.undelivered(group).count();
         }
         let index = self.authors.index.get_or_init(|| Box::new(LagIndex::of(&self.entries)));
-        let later = self.authors.spans.iter().map(|&Span { incarnation, .. }| {
+        let later = self.authors.spans.iter().map(|&IdBounds { incarnation, .. }| {
             let next = group.delivered_of(incarnation).saturating_add(1);
             index.dots.count(key(incarnation, next), key(incarnation, u64::MAX))
         });
