@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::NodeName;
 
 use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, Trust};
-use rule::{MAX_SKEW, Rule, Span, Voter, offset};
+use rule::{MAX_SKEW, Span, Vote, Voter, offset};
 
 /// The first format whose releases send [`Reading`]s.
 pub(crate) const READINGS: u8 = 6;
@@ -46,7 +46,7 @@ pub struct ClockState {
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     /// `None` until [`Clock::start`].
-    rule: Option<Rule>,
+    rule: Option<Vote>,
     /// The time at which the site's time stands, and the steady clock since which the site waits for a reading.
     unverified: Option<Now>,
     exchanges: BTreeMap<NodeName, Exchange>,
@@ -81,7 +81,7 @@ impl Clock {
         let is_verified =
             trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= MAX_CLOCK_SKEW;
         self.unverified = Some(now).filter(|_| !is_verified);
-        self.rule = Some(Rule::new(now, trust, members));
+        self.rule = Some(Vote::new(now, trust, members));
     }
 
     #[inline]

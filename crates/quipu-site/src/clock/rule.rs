@@ -48,7 +48,7 @@ pub(super) struct Voter {
 
 /// The clocks of this site and of the linked ones.
 #[derive(Debug, Default)]
-pub(super) struct Rule {
+pub(super) struct Vote {
     /// The steady clock at the latest reading.
     pub(super) steady: u64,
     /// The offset of the host clock, and the same without its recent small jumps.
@@ -87,7 +87,7 @@ impl Voter {
     }
 }
 
-impl Rule {
+impl Vote {
     pub(super) fn new(now: Now, trust: Trust, members: usize) -> Self {
         let host = offset(now.wall, now.steady);
         Self { steady: now.steady, host, anchor: host, trust, members, ..Self::default() }
