@@ -9,7 +9,7 @@ use crate::keyspace::Content;
 use crate::store::Store;
 use crate::types::stock::writes::can_take_stock;
 use crate::types::stream::commands::groups::find_group;
-use crate::types::stream::commands::reading::{Reading, SEPARATOR, last_entry, place_after};
+use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry, place_after};
 use crate::types::stream::id::Arrival;
 use crate::types::{Kind, Stream};
 
@@ -39,7 +39,7 @@ impl Wanted {
     ) -> Vec<(Vec<u8>, Self)> {
         let what = match (command.units(args), command.reading(args)) {
             (Some(count), _) => What::Units(count),
-            (_, Some(Reading { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
+            (_, Some(ReadOptions { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
             (_, Some(reading)) => {
                 let names = reading.keys.iter().map(|key| database.name_of(key).into_owned());
                 let places = names

@@ -10,7 +10,7 @@ use crate::generic::sort;
 use crate::protocol::{Args, is};
 use crate::store::Store;
 use crate::store::scripts::ScriptSource;
-use crate::types::stream::commands::reading::Reading;
+use crate::types::stream::commands::reading::ReadOptions;
 use crate::types::zset::commands::geo;
 
 /// Returns true if an option is among the arguments from an index on.
@@ -72,7 +72,7 @@ pub(super) fn geo_destination(args: Args<'_>) -> Range<usize> {
 
 /// Returns the indexes of the keys of `XREAD`, or of `XREADGROUP` if `OF_GROUP` is true.
 pub(super) fn stream_keys<const OF_GROUP: bool>(args: Args<'_>) -> Range<usize> {
-    let count = Reading::parse(args, OF_GROUP).map_or(0, |reading| reading.keys.len());
+    let count = ReadOptions::parse(args, OF_GROUP).map_or(0, |reading| reading.keys.len());
     args.len() - 2 * count..args.len() - count
 }
 

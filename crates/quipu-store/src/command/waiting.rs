@@ -5,7 +5,7 @@ use super::key_spec::EXPOSES;
 use super::spec::{Blocking, CommandSpec};
 use crate::protocol::{Args, Replies, Reply, is, milliseconds, play, seconds};
 use crate::types::stock::commands as stock;
-use crate::types::stream::commands::reading::Reading;
+use crate::types::stream::commands::reading::ReadOptions;
 
 impl CommandSpec {
     /// Returns the keys that a blocked call has changed when it got this recorded reply, each with its number among the call's events.
@@ -71,10 +71,10 @@ impl CommandSpec {
     }
 
     /// Returns the parsed arguments of a call that reads streams.
-    pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<Reading<'a>> {
+    pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<ReadOptions<'a>> {
         match self.blocking? {
-            Blocking::Stream => Reading::parse(args, false).ok(),
-            Blocking::ConsumerGroup => Reading::parse(args, true).ok(),
+            Blocking::Stream => ReadOptions::parse(args, false).ok(),
+            Blocking::ConsumerGroup => ReadOptions::parse(args, true).ok(),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 
-use super::reading::Reading;
+use super::reading::ReadOptions;
 use super::{distinct_ids, end, id};
 use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
@@ -212,7 +212,7 @@ enum ReadKind {
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let reading = Reading::parse(args, true)?;
+    let reading = ReadOptions::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
     let max = unlimited(reading.count);
     let mut found = Vec::new();

@@ -23,7 +23,7 @@ const UNBALANCED: ErrorReply = ErrorReply::new(
 
 /// The arguments of `XREAD` or `XREADGROUP`.
 #[derive(Default)]
-pub(crate) struct Reading<'a> {
+pub(crate) struct ReadOptions<'a> {
     /// The names of the group and the consumer.
     pub(crate) group: Option<(&'a [u8], &'a [u8])>,
     /// Maximum number of entries of each stream, or 0.
@@ -35,7 +35,7 @@ pub(crate) struct Reading<'a> {
     pub(crate) ids: Args<'a>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> ReadOptions<'a> {
     pub(crate) fn parse(args: Args<'a>, of_group: bool) -> Result<Self> {
         let needs_group = |option| if of_group { Ok(()) } else { Err(only_for_groups(option)) };
         let mut reading = Self::default();
@@ -98,7 +98,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let reading = Reading::parse(args, false)?;
+    let reading = ReadOptions::parse(args, false)?;
     let has_waited = args.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
     let max = if has_waited && reading.count == 0 { MAX_ENTRIES } else { unlimited(reading.count) };
     let entries = |key: &[u8], is_last: bool, place| {
