@@ -5,7 +5,7 @@
 use quipu_rdb::{Value, open_dump, seal_dump};
 
 use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::string::writes::write_string;
 use crate::types::{self, AnyPart};
 

@@ -67,7 +67,7 @@ use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
 pub use tracking::{ReadTracker, Stale};
 pub use watches::Watches;
-pub(crate) use writes::Transfer;
+pub(crate) use writes::Portable;
 
 /// A clock that is set back by more than this was wrong before, in milliseconds.
 const WRONG: u64 = 60_000;

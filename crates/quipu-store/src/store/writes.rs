@@ -22,7 +22,7 @@ use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Target};
 
 /// The writing of a data type's whole value under a key without content. Each type in the list implements it.
-pub(crate) trait Transfer {
+pub(crate) trait Portable {
     /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
     fn copy_to(&self, store: &mut Store, key: &[u8]);
 

@@ -14,7 +14,7 @@ use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
-use crate::store::Transfer;
+use crate::store::Portable;
 use crate::testing::{id, pass, say, store};
 use crate::{Receipt, Reply, Store};
 
@@ -39,7 +39,7 @@ impl Notes {
     }
 }
 
-impl Transfer for Notes {
+impl Portable for Notes {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         self.iter().for_each(|(_, note)| write(store, key, note));
     }

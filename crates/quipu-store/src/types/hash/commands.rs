@@ -8,7 +8,7 @@ use quipu_rdb::Value;
 use super::Fields;
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Visible;
 use crate::types::{Change, Target};
@@ -168,7 +168,7 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
     store.change(&Change::Increment { at, total, by });
 }
 
-impl Transfer for Fields {
+impl Portable for Fields {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         for (field, scalar) in self.iter().filter(|(_, scalar)| scalar.is_alive()) {
             let value = scalar.visible(&store.history).to_bytes().unwrap_or_default();

@@ -8,7 +8,7 @@ use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::{Change, Kind};
 
 const WRONG_TYPE: ErrorReply = ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
@@ -98,7 +98,7 @@ pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });
 }
 
-impl Transfer for HllShares {
+impl Portable for HllShares {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         add_registers(store, key, &self.union());
     }

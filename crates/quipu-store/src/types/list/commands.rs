@@ -15,7 +15,7 @@ use crate::protocol::{
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
     unlimited,
 };
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
 
 const ZERO_RANK: ErrorReply = ErrorReply::new(
@@ -319,7 +319,7 @@ fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
     Change::Part { key: Bytes::new(key), change: AnyChange::List(change) }
 }
 
-impl Transfer for List {
+impl Portable for List {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         push_elements(store, key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }

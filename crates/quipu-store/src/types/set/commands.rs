@@ -11,7 +11,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::{Change, distinct};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
@@ -220,7 +220,7 @@ fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     store.change(&Change::Remove { key: Bytes::new(key), members });
 }
 
-impl Transfer for Members {
+impl Portable for Members {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         add_members(store, key, &self.names().collect::<Vec<_>>());
     }

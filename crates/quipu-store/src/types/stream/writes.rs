@@ -9,7 +9,7 @@ use super::portable::PortableStream;
 use super::{Stream, StreamChange};
 use crate::format::STREAMS;
 use crate::protocol::Result;
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
 
 /// Adds an entry: names and values by turns.
@@ -81,7 +81,7 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
     }
 }
 
-impl Transfer for Stream {
+impl Portable for Stream {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         write_stream(store, key, &self.portable());
     }

@@ -11,7 +11,7 @@ use crate::format::SCORES;
 use crate::keyspace::Content;
 use crate::number::Number;
 use crate::protocol::Result;
-use crate::store::{FoldedSum, Store, Transfer};
+use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change};
 
@@ -82,7 +82,7 @@ fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item =
     store.free_scores(key, &increments);
 }
 
-impl Transfer for SortedSet {
+impl Portable for SortedSet {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         write_scores(store, key, Rule::Set, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }

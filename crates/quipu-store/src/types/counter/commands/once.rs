@@ -11,7 +11,7 @@ use crate::format::IDS;
 use crate::keyspace::Object;
 use crate::number::parse_integer;
 use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
-use crate::store::{Store, Transfer};
+use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::string::writes::claim;
 use crate::types::{AnyChange, Change, Ids, Kind, Target};
@@ -92,7 +92,7 @@ fn parse_position(text: &[u8]) -> Result<SourcePosition> {
         .ok_or(ErrorReply::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
 }
 
-impl Transfer for Ids {
+impl Portable for Ids {
     /// Readers never see the ids, so a copy has none.
     fn copy_to(&self, _: &mut Store, _: &[u8]) {}
 }
