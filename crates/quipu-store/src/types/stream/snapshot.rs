@@ -30,11 +30,11 @@ pub(crate) struct StreamSnapshot<'a> {
     #[serde(borrow)]
     groups: Vec<GroupSnapshot<'a>>,
     /// Everything else, with the first cells.
-    head: Option<Head>,
+    head: Option<StreamHead>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct StreamHead {
     top: Id,
     arrived: u64,
     lasts: Vec<(Dot, Id)>,
@@ -191,7 +191,7 @@ impl Container for Stream {
 
     fn snapshot(&self, cells: Range<u32>) -> StreamSnapshot<'_> {
         let Self { top, arrived, added, removed, .. } = *self;
-        let head = Head { top, arrived, lasts: self.lasts.to_vec(), added, removed };
+        let head = StreamHead { top, arrived, lasts: self.lasts.to_vec(), added, removed };
         let groups = self.groups.all().map(|group| GroupSnapshot {
             name: Bytes::new(&group.name),
             birth: group.birth,
