@@ -41,12 +41,12 @@ struct Saving {
     version: VersionVector,
     /// The incarnation of the store, and how often it had been flushed. If one changes, the snapshot begins again.
     source: (ReplicaId, u64),
-    next: Step,
+    next: SaveStep,
     size: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum SaveStep {
     Title,
     Head,
     Chunk(Cursor),
@@ -87,8 +87,8 @@ impl Saver {
         match (&mut self.saving, begin) {
             // An older snapshot must not take the place of one that another site has completed meanwhile.
             (Some(saving), _) if saving.mark.position < newest && !self.is_required => self.cancel(),
-            (Some(saving), _) if matches!(saving.next, Step::Waits(end) if known >= end) => {
-                saving.next = Step::Ends;
+            (Some(saving), _) if matches!(saving.next, SaveStep::Waits(end) if known >= end) => {
+                saving.next = SaveStep::Ends;
                 request(EngineRequest::Save(SnapshotStep::End(saving.mark.position)), cx);
             }
             (None, Some(mark)) => self.begin(mark, cx),
@@ -101,29 +101,32 @@ impl Saver {
         cx.commit();
         let saving = self.saving.as_mut()?;
         let (part, next) = match saving.next {
-            Step::Ends => return self.end(cx),
+            SaveStep::Ends => return self.end(cx),
             _ if saving.source != (cx.store.id(), cx.store.flushes()) => {
                 self.begin(read, cx);
                 return None;
             }
-            Step::Waits(_) => return None,
-            Step::Title => {
+            SaveStep::Waits(_) => return None,
+            SaveStep::Title => {
                 let version = wire::encode(&saving.version);
                 let cluster = members::cluster(cx.store);
                 let title = Title { cluster, mark: saving.mark, version: Bytes::new(&version) };
-                (postcard::to_allocvec(&title).expect("a title can be encoded"), Step::Head)
+                (postcard::to_allocvec(&title).expect("a title can be encoded"), SaveStep::Head)
             }
-            Step::Head => {
+            SaveStep::Head => {
                 let head = cx.store.snapshot_head();
-                (Message::SnapshotHead(Bytes::new(&head)).encode(), Step::Chunk(Cursor::default()))
+                (Message::SnapshotHead(Bytes::new(&head)).encode(), SaveStep::Chunk(Cursor::default()))
             }
-            Step::Chunk(from) => {
+            SaveStep::Chunk(from) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
-                (Message::SnapshotChunk(Bytes::new(&chunk)).encode(), next.map_or(Step::End, Step::Chunk))
+                (
+                    Message::SnapshotChunk(Bytes::new(&chunk)).encode(),
+                    next.map_or(SaveStep::End, SaveStep::Chunk),
+                )
             }
-            Step::End => {
+            SaveStep::End => {
                 let version = wire::encode(&cx.store.version());
-                (Message::SnapshotEnd(Bytes::new(&version)).encode(), Step::Waits(cx.wal.end()))
+                (Message::SnapshotEnd(Bytes::new(&version)).encode(), SaveStep::Waits(cx.wal.end()))
             }
         };
         saving.next = next;
@@ -135,7 +138,8 @@ impl Saver {
     fn begin(&mut self, mark: Mark, cx: &mut Cx<'_>) {
         cx.commit();
         let source = (cx.store.id(), cx.store.flushes());
-        self.saving = Some(Saving { mark, version: cx.store.version(), source, next: Step::Title, size: 0 });
+        self.saving =
+            Some(Saving { mark, version: cx.store.version(), source, next: SaveStep::Title, size: 0 });
         request(EngineRequest::Save(SnapshotStep::Begin), cx);
     }
 
