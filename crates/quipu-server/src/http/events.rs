@@ -78,9 +78,9 @@ pub(super) struct Event {
 }
 
 /// A stream of events.
-pub(super) struct Stream(Receiver<Bytes>);
+pub(super) struct EventStream(Receiver<Bytes>);
 
-impl Answer for Stream {
+impl Answer for EventStream {
     const MEDIA: &'static str = "text/event-stream";
     type Content = Event;
 
@@ -95,7 +95,7 @@ pub(super) fn endpoint() -> Endpoint {
     Endpoint::new(Method::GET, "/v1/events", about, begin)
 }
 
-async fn begin(call: HttpCall, Keys { key, prefix }: Keys) -> Result<Stream, Problem> {
+async fn begin(call: HttpCall, Keys { key, prefix }: Keys) -> Result<EventStream, Problem> {
     if key.is_empty() && prefix.is_empty() {
         let cure = "add `?key=KEY` or `?prefix=PREFIX`";
         return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));
@@ -111,7 +111,7 @@ async fn begin(call: HttpCall, Keys { key, prefix }: Keys) -> Result<Stream, Pro
     let (events, stream) = mpsc::channel(1);
     let watch = Watch { keys: bytes(key), prefixes: bytes(prefix), events };
     drop(call.caller.submit(async |caller| watch.follow(caller).await).await);
-    Ok(Stream(stream))
+    Ok(EventStream(stream))
 }
 
 /// The keys that a reader follows, and the channel to it.
