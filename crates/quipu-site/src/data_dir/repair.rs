@@ -62,7 +62,7 @@ pub fn repair<F: Files>(
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
     repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
-        None => repair.mend(&mut progress).map_err(failed)?,
+        None => repair.salvage(&mut progress).map_err(failed)?,
         Some(me) => repair.go_on_alone(me, &mut progress).map_err(failed)?,
     }
     write_name(to, &name).map_err(failed)?;
@@ -81,7 +81,7 @@ struct Repair<'a, F> {
 
 impl<F: Files> Repair<'_, F> {
     /// Copies all valid records. Positions in the new WAL begin at 0.
-    fn mend(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+    fn salvage(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
         let mut keeper = Keeper::new(to.clone(), None);
         let snapshot = found.snapshot.filter(|snapshot| {

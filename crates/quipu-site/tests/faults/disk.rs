@@ -51,15 +51,15 @@ impl Directory {
         Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
     }
 
-    /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a
+    /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `ignores_checksums` accepts records with a
     /// wrong checksum.
     pub(crate) fn open(
         &mut self,
         name: &str,
         incarnation: u64,
-        (reuses, mends): (bool, bool),
+        (reuses, ignores_checksums): (bool, bool),
     ) -> Result<Opened, OpenError> {
-        if mends {
+        if ignores_checksums {
             self.disk.change_wals(|bytes| *bytes = unchecked(bytes));
         }
         let new = ReplicaId::new(NodeName::new(name), incarnation);
@@ -209,12 +209,12 @@ impl Wal for DirectoryWal {
 
 /// Gives all records the right checksum.
 fn unchecked(mut bytes: &[u8]) -> Vec<u8> {
-    let mut mended = Vec::new();
+    let mut resealed = Vec::new();
     while let Some((head, rest)) = bytes.split_at_checked(HEAD) {
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
         let Some((content, rest)) = rest.split_at_checked(length).filter(|_| length > 0) else { break };
-        mended.extend(record(content));
+        resealed.extend(record(content));
         bytes = rest;
     }
-    mended
+    resealed
 }
