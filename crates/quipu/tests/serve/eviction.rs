@@ -3,8 +3,8 @@
 use crate::client::Client;
 use crate::{Site, wait_for};
 
-/// Returns a figure of `INFO`.
-fn figure(client: &mut Client, name: &str) -> u64 {
+/// Returns a metric of `INFO`.
+fn metric(client: &mut Client, name: &str) -> u64 {
     let info = client.call("INFO all");
     let value = info.split(&format!("\\n{name}:")).nth(1).and_then(|rest| rest.split('\\').next());
     value.and_then(|value| value.parse().ok()).expect(name)
@@ -23,15 +23,15 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         assert!(client.pipeline(&lines).iter().all(|reply| reply == "+OK"));
         client.expect(&[("GET hot", "\"1\"")]);
     }
-    assert!(figure(&mut client, "used_memory") < LIMIT + (1 << 20));
-    let evicted = figure(&mut client, "evicted_keys");
+    assert!(metric(&mut client, "used_memory") < LIMIT + (1 << 20));
+    let evicted = metric(&mut client, "evicted_keys");
     assert!(evicted > 5000, "{evicted}");
     // One large value needs the room of a thousand small ones.
     for number in 0..60 {
         client.send(format!("*3\r\n$3\r\nSET\r\n$3\r\n{number:03}\r\n$300000\r\n{large}\r\n").as_bytes());
         assert_eq!(client.reply(), "+OK");
     }
-    wait_for("room", || (figure(&mut client, "used_memory") <= LIMIT).then_some(()));
+    wait_for("room", || (metric(&mut client, "used_memory") <= LIMIT).then_some(()));
     client.expect(&[
         ("SET hot 1", "+OK"),
         ("OBJECT FREQ hot", "-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."),
@@ -72,10 +72,10 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
-    let before = figure(&mut client, "used_memory");
+    let before = metric(&mut client, "used_memory");
     let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
     assert!(readers.iter_mut().all(|reader| reader.call("GET k").ends_with("x\"")));
-    wait_for("the memory", || (figure(&mut client, "used_memory") < before + 1_000_000).then_some(()));
+    wait_for("the memory", || (metric(&mut client, "used_memory") < before + 1_000_000).then_some(()));
 }
 
 #[test]
@@ -83,8 +83,8 @@ fn room_that_the_log_keeps_for_later_does_not_count() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SET k v", "+OK")]);
-    let before = figure(&mut client, "used_memory");
+    let before = metric(&mut client, "used_memory");
     let lines: Vec<String> = (0..20_000).map(|value| format!("SET k {value}")).collect();
     site.client().pipeline(&lines);
-    wait_for("the sync", || (figure(&mut client, "used_memory") < before + 100_000).then_some(()));
+    wait_for("the sync", || (metric(&mut client, "used_memory") < before + 100_000).then_some(()));
 }

@@ -1,4 +1,4 @@
-//! The figures that dashboards read.
+//! The metrics that dashboards read.
 
 use crate::Site;
 
