@@ -34,8 +34,8 @@ impl Client {
     }
 
     /// Calls all commands and compares their replies.
-    pub(crate) fn expect(&mut self, talk: &[(&str, &str)]) {
-        for (command, reply) in talk {
+    pub(crate) fn expect(&mut self, commands: &[(&str, &str)]) {
+        for (command, reply) in commands {
             assert_eq!(self.call(command), *reply, "{command}");
         }
     }

@@ -182,9 +182,9 @@ fn random_commands_get_the_replies_of_redis() {
         let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
         theirs.call("FLUSHALL");
         ours.call("FLUSHALL");
-        let talk: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
-        let (wanted, replies) = (theirs.pipeline(&talk), ours.pipeline(&talk));
-        let mut turns = talk.iter().zip(wanted.iter().zip(&replies)).enumerate();
+        let commands: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
+        let (wanted, replies) = (theirs.pipeline(&commands), ours.pipeline(&commands));
+        let mut turns = commands.iter().zip(wanted.iter().zip(&replies)).enumerate();
         // Replies after the first difference can differ because of it, so only the first is reported.
         if let Some((number, (line, (wanted, reply)))) =
             turns.find(|(_, (_, (wanted, reply)))| parts(wanted) != parts(reply))
@@ -205,17 +205,17 @@ fn events_of_keys_are_those_of_redis() {
     let forms: Vec<&str> = FORMS.split('|').filter(|form| !form.starts_with("MSET")).collect();
     for seed in 0..SEEDS / 4 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let talk: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
-        assert_eq!(events(site.port, &talk), events(redis.port, &talk), "seed {seed}: {talk:#?}");
+        let commands: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
+        assert_eq!(events(site.port, &commands), events(redis.port, &commands), "seed {seed}: {commands:#?}");
     }
 }
 
 /// Executes commands, and returns all notifications about keys.
-fn events(port: u16, talk: &[String]) -> Vec<String> {
+fn events(port: u16, commands: &[String]) -> Vec<String> {
     let (mut client, mut subscriber) = (Client::connect(port), Client::connect(port));
     client.expect(&[("FLUSHALL", "+OK"), ("CONFIG SET notify-keyspace-events KEA", "+OK")]);
     subscriber.call("PSUBSCRIBE __key*");
-    client.pipeline(talk);
+    client.pipeline(commands);
     // Ends a transaction that may be open.
     client.call("DISCARD");
     client.call("PUBLISH __key_end x");

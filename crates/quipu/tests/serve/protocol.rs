@@ -1,4 +1,4 @@
-//! Conversations with one server.
+//! Commands and replies at one server.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
