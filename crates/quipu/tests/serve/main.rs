@@ -25,7 +25,7 @@ mod http_limits;
 mod log_faults;
 mod messages;
 mod metrics;
-mod moving;
+mod migration;
 mod nats;
 mod prometheus;
 mod protocol;
