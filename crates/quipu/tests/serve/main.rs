@@ -15,7 +15,7 @@ mod commands;
 mod crashes;
 mod disk_errors;
 mod eviction;
-mod exact;
+mod exactly_once;
 mod following;
 mod formats;
 mod homes;
