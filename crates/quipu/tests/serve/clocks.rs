@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use crate::proxy::Proxy;
 use crate::tools::write_script;
-use crate::{Folder, Site, program};
+use crate::{Site, TempDir, program};
 
 /// A host whose wall clock can be set.
-struct Host(Folder);
+struct Host(TempDir);
 
 impl Host {
     fn new(offset: &str) -> Self {
-        let host = Self(Folder::new());
+        let host = Self(TempDir::new());
         host.set(offset);
         let script = format!(
             "#!/bin/sh\nexport LD_PRELOAD='{}' FAKETIME_TIMESTAMP_FILE='{}' FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1\n\

@@ -83,7 +83,7 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
     site.client().expect(&[("SET l v", "+OK")]);
     assert_eq!(site.stop(), Some(0));
     drop(paris);
-    let data = site.folder.0.join("data");
+    let data = site.dir.0.join("data");
     for name in site.files().filter(|name| name.contains('-')) {
         let path = data.join(&name);
         let whole = fs::read(&path).unwrap();
@@ -92,7 +92,7 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
                 None => fs::remove_file(&path).unwrap(),
                 Some(length) => fs::write(&path, &whole[..length]).unwrap(),
             }
-            let problem = refusal(&site.folder, "--data data");
+            let problem = refusal(&site.dir, "--data data");
             assert!(problem.contains(&name) && problem.contains("quipu repair"), "{part:?}: {problem}");
         }
         fs::write(&path, whole).unwrap();
@@ -188,7 +188,7 @@ fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.kill();
     // Without its signal, the limit on the size of files has the effect of a full disk.
-    let full = site.folder.0.join("full");
+    let full = site.dir.0.join("full");
     let script = format!("trap '' XFSZ; ulimit -S -f 0; exec {:?} \"$@\"", program());
     fs::write(&full, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(&full, Permissions::from_mode(0o755)).unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::tools::write_script;
-use crate::{Folder, Site, program, wait_for};
+use crate::{Site, TempDir, program, wait_for};
 
 /// A library that makes one `fdatasync` of the log fail for each time that the file `fail` is created.
 const FAILING_SYNC: &str = r#"
@@ -26,7 +26,7 @@ int fdatasync(int file) {
 
 #[test]
 fn a_failed_fsync_is_logged_and_loses_nothing() {
-    let tools = Folder::new();
+    let tools = TempDir::new();
     fs::write(tools.0.join("sync.c"), FAILING_SYNC).unwrap();
     let mut compile = Command::new("cc");
     compile.args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"]).current_dir(&tools.0);
@@ -37,7 +37,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     write_script(&wrapper, &script);
 
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
-    fs::write(site.folder.0.join("fail"), "").unwrap();
+    fs::write(site.dir.0.join("fail"), "").unwrap();
     site.client().expect(&[("INCR n", ":1")]);
     site.until_reported("fsync of the write-ahead log failed");
     assert!(site.metric("quipu_disk_errors_total") >= 1);
@@ -49,7 +49,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
 #[test]
 fn bgrewriteaof_takes_a_snapshot_or_reports_why_not() {
     let [working, broken] = ["paris", "tokyo"].map(|name| Site::start(name, ""));
-    fs::create_dir(broken.folder.0.join("data/copy-unfinished")).unwrap();
+    fs::create_dir(broken.dir.0.join("data/copy-unfinished")).unwrap();
     for site in [&working, &broken] {
         site.client().expect(&[
             ("SET k v", "+OK"),

@@ -4,7 +4,7 @@
 //!
 //! | fixture | content |
 //! |---|---|
-//! | `folder` | a data directory with a snapshot, several incarnations, conflicts, and a torn write at the end of its log |
+//! | `dir` | a data directory with a snapshot, several incarnations, conflicts, and a torn write at the end of its log |
 //! | `link-accepted`, `link-dialled` | both directions of a replication link |
 //! | `backup`, `ranges`, `shared-log` | since format 5: a backup, a directory with three ranges, the files of NATS |
 //!
@@ -18,7 +18,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use crate::nats::Nats;
-use crate::{Folder, Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 use link::{play_accepted, play_dialled};
 
 /// An address that nobody can connect to, so that a recorded site looks for no other one.
@@ -57,7 +57,7 @@ fn shared_logs_of_earlier_releases_are_read_whole() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_set_that_this_release_records_opens_whole() {
-    let set = Folder::new();
+    let set = TempDir::new();
     let format = record::all(&set.0);
     for check in [check_directory, check_link, check_backup, check_ranges, check_shared_log] {
         check(&set.0);
@@ -120,9 +120,9 @@ fn check_ranges(set: &Path) {
 
 /// A new site joins through the recorded log, while no other site runs.
 fn check_shared_log(set: &Path) {
-    let folder = Folder::new();
-    copy_directory(&set.join("shared-log"), &folder.0.join("jetstream"));
-    let nats = Nats::start_in(folder);
+    let dir = TempDir::new();
+    copy_directory(&set.join("shared-log"), &dir.0.join("jetstream"));
+    let nats = Nats::start_in(dir);
     let site = Site::start("rome", &format!("{NOWHERE} {}", nats.option()));
     // The last change of the log moves the content to this database.
     wait_for("the end of the log", || {
@@ -173,7 +173,7 @@ fn copy_directory(from: &Path, to: &Path) {
 
 /// Starts a server with a copy of a recorded directory.
 fn open(recorded: &Path, options: &str) -> Site {
-    let folder = Folder::new();
-    copy_directory(recorded, &folder.0.join("data"));
-    Site::start_in(folder, "tokyo", &format!("{NOWHERE} {KEEP_IDS} {options}"))
+    let dir = TempDir::new();
+    copy_directory(recorded, &dir.0.join("data"));
+    Site::start_in(dir, "tokyo", &format!("{NOWHERE} {KEEP_IDS} {options}"))
 }

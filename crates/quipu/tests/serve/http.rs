@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::tls::{certificates, says_hello};
-use crate::{Folder, PATIENCE, Site, wait_for};
+use crate::{PATIENCE, Site, TempDir, wait_for};
 
 /// The status, the head and the body of a response.
 pub(crate) struct Response {
@@ -384,9 +384,9 @@ fn users_have_their_permissions_over_http_too() {
 
 #[test]
 fn the_certificate_of_the_server_serves_https_too() {
-    let folder = Folder::new();
-    certificates(&folder.0, &["server"]);
-    let files = folder.0.display();
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server"]);
+    let files = dir.0.display();
     let flags = format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let site = Site::start("paris", &flags);
     site.ask("PUT /v1/strings/greeting", r#"{"value": "hello"}"#, 204);
@@ -394,7 +394,7 @@ fn the_certificate_of_the_server_serves_https_too() {
     says_hello(
         Command::new("curl")
             .args(["--silent", "--show-error", "--cacert"])
-            .arg(folder.0.join("ca.crt"))
+            .arg(dir.0.join("ca.crt"))
             .arg(url),
     );
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::shared_log::until_all;
-use crate::{Folder, Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 
 /// Starts a site that can find the content only in the log, and waits until it shows a value.
 fn until_in_log<const N: usize>(nats: &Nats, sites: [Site; N], command: &str, value: &str) {
@@ -24,7 +24,7 @@ fn count_in_log(nats: &Nats, text: &str) -> usize {
     blocks.map(|path| String::from_utf8_lossy(&fs::read(path).unwrap()).matches(text).count()).sum()
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     fs::remove_dir_all(to).unwrap();
     assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
 }
@@ -53,7 +53,7 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn sites_append_again_what_nats_loses_with_an_older_folder() {
+fn sites_append_again_what_nats_loses_with_an_older_directory() {
     let mut nats = Nats::start();
     let sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let count = |times: usize, sum: usize| {
@@ -63,13 +63,13 @@ fn sites_append_again_what_nats_loses_with_an_older_folder() {
         until_all(&sites.each_ref(), "GET n", &format!("\"{sum}\""));
     };
     count(10, 10);
-    let older = Folder::new();
+    let older = TempDir::new();
     nats.stop();
-    copy_folder(&nats.folder.0, &older.0);
+    copy_directory(&nats.dir.0, &older.0);
     nats.restart();
     count(20, 30);
     nats.stop();
-    copy_folder(&older.0, &nats.folder.0);
+    copy_directory(&older.0, &nats.dir.0);
     nats.restart();
     count(2, 32);
     until_in_log(&nats, sites, "GET n", "\"32\"");

@@ -62,11 +62,11 @@ use tools::tool;
 /// Time limit of every wait.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A running server with a folder of its own.
+/// A running server with a directory of its own.
 struct Site {
     child: Child,
     port: u16,
-    folder: Folder,
+    dir: TempDir,
     name: String,
     options: String,
     /// The messages for the operator since the latest start.
@@ -83,17 +83,17 @@ impl Site {
 
     /// Starts a server of any release.
     fn start_as(program: &OsStr, name: &str, options: &str) -> Self {
-        Self::launch(program, Folder::new(), name, options)
+        Self::launch(program, TempDir::new(), name, options)
     }
 
-    /// Starts a server on the subdirectory `data` of `folder`.
-    fn start_in(folder: Folder, name: &str, options: &str) -> Self {
-        Self::launch(&program(), folder, name, options)
+    /// Starts a server on the subdirectory `data` of `dir`.
+    fn start_in(dir: TempDir, name: &str, options: &str) -> Self {
+        Self::launch(&program(), dir, name, options)
     }
 
-    fn launch(program: &OsStr, folder: Folder, name: &str, options: &str) -> Self {
-        let (child, port, log) = launch(program, &folder, name, options);
-        Self { child, port, folder, name: name.to_owned(), options: options.to_owned(), log }
+    fn launch(program: &OsStr, dir: TempDir, name: &str, options: &str) -> Self {
+        let (child, port, log) = launch(program, &dir, name, options);
+        Self { child, port, dir, name: name.to_owned(), options: options.to_owned(), log }
     }
 
     /// Starts a server that joins the cluster of another one, and waits until it has the cluster's content.
@@ -157,9 +157,9 @@ impl Site {
         self.child.wait().unwrap().code()
     }
 
-    /// Returns the names of the files in the data folder, ascending.
+    /// Returns the names of the files in the data directory, ascending.
     fn files(&self) -> impl Iterator<Item = String> {
-        let files = std::fs::read_dir(self.folder.0.join("data")).unwrap();
+        let files = std::fs::read_dir(self.dir.0.join("data")).unwrap();
         let mut names: Vec<String> =
             files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
         names.sort_unstable();
@@ -169,18 +169,18 @@ impl Site {
     /// Opens the newest file of a kind.
     fn newest(&self, kind: &str) -> File {
         let name = self.files().filter(|name| name.starts_with(kind)).last().unwrap();
-        let path = self.folder.0.join("data").join(name);
+        let path = self.dir.0.join("data").join(name);
         File::options().read(true).write(true).open(path).unwrap()
     }
 
-    /// Starts the server again with the same folder and options.
+    /// Starts the server again with the same directory and options.
     fn restart(&mut self) {
         self.restart_as(&program());
     }
 
     /// Does the same with another release.
     fn restart_as(&mut self, program: &OsStr) {
-        (self.child, self.port, self.log) = launch(program, &self.folder, &self.name, &self.options);
+        (self.child, self.port, self.log) = launch(program, &self.dir, &self.name, &self.options);
     }
 }
 
@@ -201,10 +201,10 @@ fn program() -> OsString {
     std::env::var_os("QUIPU_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_quipu").into())
 }
 
-fn launch(program: &OsStr, folder: &Folder, name: &str, options: &str) -> (Child, u16, Log) {
+fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, u16, Log) {
     let mut command = Command::new(program);
     command.args(["serve", "--port", "0", "--data", "data", "--site", name]).args(options.split_whitespace());
-    let mut child = command.current_dir(&folder.0).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command.current_dir(&dir.0).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
     let address = lines.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned()));
     let port = address.unwrap().rsplit_once(':').unwrap().1.parse().unwrap();
@@ -215,10 +215,10 @@ fn launch(program: &OsStr, folder: &Folder, name: &str, options: &str) -> (Child
     (child, port, log)
 }
 
-/// A temporary folder for one server.
-struct Folder(PathBuf);
+/// A temporary directory for one server.
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -228,9 +228,9 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
-        // A folder that is left over does no harm.
+        // A directory that is left over does no harm.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

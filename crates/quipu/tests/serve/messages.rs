@@ -5,16 +5,16 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::{Folder, Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 
 #[test]
 fn messages_have_time_and_level_and_go_to_a_file() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command.args(["serve", "--port", "0", "--data", "data", "--site", "paris", "--log-format", "json"]);
-    command.args(["--loglevel", "verbose", "--logfile", "quipu.log"]).current_dir(&folder.0);
+    command.args(["--loglevel", "verbose", "--logfile", "quipu.log"]).current_dir(&dir.0);
     let mut server = command.stderr(Stdio::null()).spawn().unwrap();
-    let read = || fs::read_to_string(folder.0.join("quipu.log")).unwrap_or_default();
+    let read = || fs::read_to_string(dir.0.join("quipu.log")).unwrap_or_default();
     wait_for("the first message", || read().contains("INCR likes").then_some(()));
     assert!(Command::new("kill").arg(server.id().to_string()).status().unwrap().success());
     assert!(server.wait().unwrap().success());
@@ -29,8 +29,8 @@ fn messages_have_time_and_level_and_go_to_a_file() {
 
 #[test]
 fn settings_that_clients_have_changed_can_be_kept() {
-    let folder = Folder::new();
-    let path = folder.0.join("quipu.conf");
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
     fs::write(&path, "# cache\nmaxmemory 100  # megabytes\nnotify-keyspace-events Ex\n").unwrap();
     let mut site = Site::start("paris", &format!("--config {}", path.display()));
     site.client().expect(&[

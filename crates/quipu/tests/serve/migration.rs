@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use crate::redis::{Redis, parts};
-use crate::{Client, Folder, Site, program, wait_for};
+use crate::{Client, Site, TempDir, program, wait_for};
 
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
@@ -101,7 +101,7 @@ fn a_file_of_redis_is_imported() {
     let redis = Redis::start();
     fill(&mut Client::connect(redis.port));
     assert_eq!(Client::connect(redis.port).call("SAVE"), "+OK");
-    let (site, file) = (Site::start("paris", ""), redis.folder.0.join("dump.rdb"));
+    let (site, file) = (Site::start("paris", ""), redis.dir.0.join("dump.rdb"));
     let (code, output) = import(&file, &site, &[]);
     assert!(code == 0 && output.contains("1 function libraries"), "{code}: {output}");
     assert_eq!(content(site.port), content(redis.port));
@@ -137,20 +137,20 @@ fn the_commands_of_an_append_only_file_are_imported() {
     client.expect(&[("MULTI", "+OK"), ("APPEND text1 er", "+QUEUED"), ("EXEC", "*[:5]")]);
     // The key expires before its commands are imported.
     client.until("EXISTS counter", |reply| reply == ":0");
-    let (site, folder) = (Site::start("paris", ""), redis.folder.0.join("appendonlydir"));
+    let (site, dir) = (Site::start("paris", ""), redis.dir.0.join("appendonlydir"));
     site.client().call("SET k v");
-    let (code, output) = import(&folder, &site, &[]);
+    let (code, output) = import(&dir, &site, &[]);
     assert!(code == 255 && output.contains("use --replace, or an empty server"), "{code}: {output}");
     site.client().call("DEL k");
-    let (code, output) = import(&folder, &site, &[]);
+    let (code, output) = import(&dir, &site, &[]);
     assert_eq!(code, 0, "{output}");
     assert_eq!(content(site.port), content(redis.port));
 }
 
 #[test]
 fn an_import_says_that_the_server_cannot_write() {
-    let (site, folder) = (Site::start("paris", ""), Folder::new());
-    let [file, output] = ["appendonly.aof", "output"].map(|name| folder.0.join(name));
+    let (site, dir) = (Site::start("paris", ""), TempDir::new());
+    let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
     site.limit_files("0");
     let mut import = Command::new(program());
@@ -189,13 +189,13 @@ fn redis_loads_what_is_saved_while_clients_write() {
     assert_eq!([client.reply(), client.reply()], ["+Background saving started", "+OK"]);
     client.until("INFO persistence", |reply| reply.contains("rdb_bgsave_in_progress:0"));
     drop(redis);
-    let folder = Folder::new();
-    fs::copy(site.folder.0.join("data/dump.rdb"), folder.0.join("dump.rdb")).unwrap();
-    let redis = Redis::start_in(folder, &[]);
+    let dir = TempDir::new();
+    fs::copy(site.dir.0.join("data/dump.rdb"), dir.0.join("dump.rdb")).unwrap();
+    let redis = Redis::start_in(dir, &[]);
     assert_eq!(content(redis.port), before);
 
     site.client().call("SET k v");
-    let file = redis.folder.0.join("copy.rdb");
+    let file = redis.dir.0.join("copy.rdb");
     let words = ["-p", &site.port.to_string(), "--rdb", file.to_str().unwrap()];
     let copied = Command::new("redis-cli").args(words).output().unwrap();
     assert!(copied.status.success(), "{copied:?}");
@@ -252,7 +252,7 @@ fn a_backup_has_the_content_of_a_moment() {
     let mut site = Site::start("paris", "");
     let mut client = site.client();
     client.pipeline(&(0..500).map(|n| format!("SET k{n} {}", "x".repeat(n + 1))).collect::<Vec<_>>());
-    let (data, backup) = (site.folder.0.join("data"), site.folder.0.join("backup"));
+    let (data, backup) = (site.dir.0.join("data"), site.dir.0.join("backup"));
     let words = ["backup", backup.to_str().unwrap(), "--data", data.to_str().unwrap()];
     let writer = std::thread::spawn(move || {
         // Both keys always have the same value.
@@ -261,11 +261,11 @@ fn a_backup_has_the_content_of_a_moment() {
     let (code, output) = run(&words);
     assert_eq!(code, 0, "{output}");
     writer.join().unwrap();
-    assert_eq!(run(&words).0, 255, "the folder is not empty");
+    assert_eq!(run(&words).0, 255, "the directory is not empty");
     // The mistake that needs the backup.
     site.client().call("FLUSHALL");
     site.stop();
-    fs::rename(&data, site.folder.0.join("flushed")).unwrap();
+    fs::rename(&data, site.dir.0.join("flushed")).unwrap();
     fs::rename(&backup, &data).unwrap();
     site.options = "--alone".to_owned();
     site.restart();
@@ -278,11 +278,11 @@ fn a_backup_has_the_content_of_a_moment() {
 }
 
 #[test]
-fn a_site_that_lost_its_folder_returns_with_a_backup() {
+fn a_site_that_lost_its_directory_returns_with_a_backup() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
-    let (data, backup) = (tokyo.folder.0.join("data"), tokyo.folder.0.join("backup"));
+    let (data, backup) = (tokyo.dir.0.join("data"), tokyo.dir.0.join("backup"));
     assert_eq!(run(&["backup", backup.to_str().unwrap(), "--data", data.to_str().unwrap()]).0, 0);
     tokyo.client().expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
     tokyo.kill();

@@ -7,33 +7,33 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::{Folder, PATIENCE, free_ports, tool};
+use crate::{PATIENCE, TempDir, free_ports, tool};
 
 /// A running NATS server.
 pub(crate) struct Nats {
     program: PathBuf,
     child: Child,
     pub(crate) port: u16,
-    pub(crate) folder: Folder,
+    pub(crate) dir: TempDir,
 }
 
 impl Nats {
     pub(crate) fn start() -> Self {
-        Self::start_in(Folder::new())
+        Self::start_in(TempDir::new())
     }
 
-    /// Starts a server with the streams that are stored in `folder`.
-    pub(crate) fn start_in(folder: Folder) -> Self {
+    /// Starts a server with the streams that are stored in `dir`.
+    pub(crate) fn start_in(dir: TempDir) -> Self {
         let program = tool("nats-server");
         let port = free_ports();
-        let child = launch(&program, port, &folder);
-        Self { program, child, port, folder }
+        let child = launch(&program, port, &dir);
+        Self { program, child, port, dir }
     }
 
-    /// Kills the server and starts it again with the same folder.
+    /// Kills the server and starts it again with the same directory.
     pub(crate) fn restart(&mut self) {
         self.stop();
-        self.child = launch(&self.program, self.port, &self.folder);
+        self.child = launch(&self.program, self.port, &self.dir);
     }
 
     pub(crate) fn stop(&mut self) {
@@ -81,9 +81,9 @@ impl Nats {
             .collect()
     }
 
-    /// Returns the folder with the messages of a stream.
+    /// Returns the directory with the messages of a stream.
     pub(crate) fn messages(&self, stream: &str) -> PathBuf {
-        self.folder.0.join("jetstream/$G/streams").join(stream).join("msgs")
+        self.dir.0.join("jetstream/$G/streams").join(stream).join("msgs")
     }
 }
 
@@ -93,15 +93,15 @@ impl Drop for Nats {
     }
 }
 
-fn launch(program: &PathBuf, port: u16, folder: &Folder) -> Child {
+fn launch(program: &PathBuf, port: u16, dir: &TempDir) -> Child {
     let mut command = Command::new(program);
-    let settings = folder.0.join("conf");
+    let settings = dir.0.join("conf");
     if settings.exists() {
         command.arg("--config").arg(settings);
     }
     command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);
     command
-        .arg(&folder.0)
+        .arg(&dir.0)
         .args(["--user", "ann", "--pass", "s3cret"])
         .stdout(Stdio::null())
         .stderr(Stdio::null());

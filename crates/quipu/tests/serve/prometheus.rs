@@ -9,19 +9,19 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use crate::tools::{self, tool};
-use crate::{Folder, Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 
 /// A running Prometheus that reads some sites every second.
 struct Prometheus {
     child: Child,
     port: u16,
-    _folder: Folder,
+    _dir: TempDir,
 }
 
 impl Prometheus {
     fn start(program: &Path, sites: &[&Site]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let folder = Folder::new();
+        let dir = TempDir::new();
         let targets: Vec<String> = sites.iter().map(|site| format!("\"127.0.0.1:{}\"", site.port)).collect();
         let rules = tools::root().join("deploy/prometheus-alerts.yml").canonicalize().unwrap();
         let settings = format!(
@@ -30,12 +30,12 @@ impl Prometheus {
             rules.display(),
             targets.join(", ")
         );
-        fs::write(folder.0.join("prometheus.yml"), settings).unwrap();
+        fs::write(dir.0.join("prometheus.yml"), settings).unwrap();
         let mut command = Command::new(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
-        command.arg(format!("--web.listen-address=127.0.0.1:{port}")).current_dir(&folder.0);
+        command.arg(format!("--web.listen-address=127.0.0.1:{port}")).current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Self { child, port, _folder: folder }
+        Self { child, port, _dir: dir }
     }
 
     /// Returns the value of a query for each of its series.

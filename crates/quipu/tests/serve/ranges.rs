@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
 use crate::nats::Nats;
-use crate::{Folder, Site, free_ports, program, wait_for};
+use crate::{Site, TempDir, free_ports, program, wait_for};
 
 /// Keys of the ranges 0, 1 and 2 of 3.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -16,15 +16,15 @@ pub(crate) struct Machine {
     child: Child,
     /// The port of range 0.
     pub(crate) port: u16,
-    folder: Folder,
+    dir: TempDir,
     options: String,
 }
 
 impl Machine {
     pub(crate) fn start(options: &str) -> Self {
-        let (folder, port) = (Folder::new(), free_ports());
-        let child = launch(&folder, port, options);
-        Self { child, port, folder, options: options.to_owned() }
+        let (dir, port) = (TempDir::new(), free_ports());
+        let child = launch(&dir, port, options);
+        Self { child, port, dir, options: options.to_owned() }
     }
 
     /// Starts a machine with some of three ranges.
@@ -43,7 +43,7 @@ impl Machine {
     }
 
     fn restart(&mut self) {
-        self.child = launch(&self.folder, self.port, &self.options);
+        self.child = launch(&self.dir, self.port, &self.options);
     }
 }
 
@@ -60,10 +60,10 @@ fn terminate(process: u32) {
     assert!(Command::new("kill").arg(process.to_string()).status().unwrap().success());
 }
 
-fn launch(folder: &Folder, port: u16, options: &str) -> Child {
+fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
     let mut command = Command::new(program());
     command.args(["serve", "--port", &port.to_string(), "--data", "data"]).args(options.split_whitespace());
-    let mut child = command.current_dir(&folder.0).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command.current_dir(&dir.0).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains("try    redis-cli")));
     std::thread::spawn(move || lines.for_each(drop));
@@ -243,7 +243,7 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
     Client::connect(ann).until("INFO clients", |info| info.contains("blocked_clients:1"));
     move_range(2, ann, bob).unwrap();
     assert_eq!(waiting.reply(), format!("-MOVED 12182 127.0.0.1:{bob}"));
-    assert!(!machines[0].folder.0.join("data/range-2-of-3").exists());
+    assert!(!machines[0].dir.0.join("data/range-2-of-3").exists());
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
     let held = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));
@@ -294,11 +294,11 @@ fn a_backup_has_all_ranges() {
     }
     let mut backup = Command::new(program());
     let backup =
-        backup.args(["backup", "saved", "--data", "data"]).current_dir(&machine.folder.0).output().unwrap();
+        backup.args(["backup", "saved", "--data", "data"]).current_dir(&machine.dir.0).output().unwrap();
     assert!(backup.status.success(), "{backup:?}");
     machine.stop();
-    std::fs::remove_dir_all(machine.folder.0.join("data")).unwrap();
-    std::fs::rename(machine.folder.0.join("saved"), machine.folder.0.join("data")).unwrap();
+    std::fs::remove_dir_all(machine.dir.0.join("data")).unwrap();
+    std::fs::rename(machine.dir.0.join("saved"), machine.dir.0.join("data")).unwrap();
     machine.restart();
     assert_eq!(machine.client(0).call("DBSIZE"), ":3");
 }
@@ -308,7 +308,7 @@ fn a_backup_has_all_ranges() {
 fn a_move_ends_if_the_other_server_cannot_take_the_range() {
     let nats = Nats::start();
     let machine = Machine::start(&format!("--ranges 4 --cores 2 {}", nats.option()));
-    // The processes share the folder of the range.
+    // The processes share the directory of the range.
     let problem = move_range(0, machine.port, machine.port + 1).unwrap_err();
     assert!(problem.contains("cannot take range 0"), "{problem}");
 }

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::{Client, Folder, Site, tool, wait_for};
+use crate::{Client, Site, TempDir, tool, wait_for};
 
 /// Number of random conversations, and of commands in each.
 const SEEDS: u64 = 100;
@@ -19,7 +19,7 @@ const COMMANDS: usize = 100;
 pub(crate) struct Redis {
     child: Child,
     pub(crate) port: u16,
-    pub(crate) folder: Folder,
+    pub(crate) dir: TempDir,
 }
 
 impl Redis {
@@ -30,18 +30,18 @@ impl Redis {
 
     /// Does the same with more settings.
     pub(crate) fn start_with(settings: &[&str]) -> Self {
-        Self::start_in(Folder::new(), settings)
+        Self::start_in(TempDir::new(), settings)
     }
 
-    /// Does the same in a folder, whose file `dump.rdb` it loads.
-    pub(crate) fn start_in(folder: Folder, settings: &[&str]) -> Self {
+    /// Does the same in a directory, whose file `dump.rdb` it loads.
+    pub(crate) fn start_in(dir: TempDir, settings: &[&str]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         // The name by which Redis is called decides what it does. The package with this name starts no service.
         let mut command = Command::new(tool("redis-check-rdb"));
         command.arg0("redis-server");
-        command.args(["--port", &port.to_string(), "--save", ""]).args(settings).current_dir(&folder.0);
+        command.args(["--port", &port.to_string(), "--save", ""]).args(settings).current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).spawn().unwrap();
-        let redis = Self { child, port, folder };
+        let redis = Self { child, port, dir };
         wait_for("redis-server", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
         redis
     }

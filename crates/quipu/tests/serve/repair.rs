@@ -1,11 +1,11 @@
-//! Damaged folders, copies of folders, and folders that get another name.
+//! Damaged directories, copies of folders, and folders that get another name.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 use crate::settings::refusal;
-use crate::{Folder, Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 
 /// Changes a byte in the middle of a key's name in the newest file of the log.
 fn damage(site: &Site, key: &str) {
@@ -16,15 +16,15 @@ fn damage(site: &Site, key: &str) {
     file.write_all_at(b"?", (at + key.len() - 1) as u64).unwrap();
 }
 
-/// Repairs the data folder of a stopped site, and returns what the command prints.
+/// Repairs the data directory of a stopped site, and returns what the command prints.
 fn repair(site: &Site, options: &str) -> String {
-    assert!(refusal(&site.folder, "--data data").contains("quipu repair data"));
+    assert!(refusal(&site.dir, "--data data").contains("quipu repair data"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["repair", "data"]).args(options.split_whitespace()).current_dir(&site.folder.0);
+    command.args(["repair", "data"]).args(options.split_whitespace()).current_dir(&site.dir.0);
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(0), "{ended:?}");
-    fs::rename(site.folder.0.join("data"), site.folder.0.join("damaged")).unwrap();
-    fs::rename(site.folder.0.join("data-repaired"), site.folder.0.join("data")).unwrap();
+    fs::rename(site.dir.0.join("data"), site.dir.0.join("damaged")).unwrap();
+    fs::rename(site.dir.0.join("data-repaired"), site.dir.0.join("data")).unwrap();
     String::from_utf8(ended.stdout).unwrap()
 }
 
@@ -66,12 +66,12 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
     tokyo.newest("copy-").set_len(20).unwrap();
     assert!(repair(&tokyo, "").contains("lost: data older than the write-ahead log"));
     assert!(
-        refusal(&tokyo.folder, "--data data")
+        refusal(&tokyo.dir, "--data data")
             .contains("with --peer, or repair the damaged directory with --alone")
     );
     tokyo.restart();
     tokyo.client().until("EXISTS k l", |reply| reply == ":2");
-    // The folder has a copy again.
+    // The directory has a copy again.
     tokyo.stop();
     tokyo.options.clear();
     tokyo.restart();
@@ -92,11 +92,11 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
     site.client().expect(&[("GET fourth", "\"v\""), ("GET third", "\"v\"")]);
 }
 
-/// Copies the folder of a stopped site, and starts the copy under a name and with options.
+/// Copies the directory of a stopped site, and starts the copy under a name and with options.
 fn start_copy(of: &Site, name: &str, options: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
-    let (from, to) = (of.folder.0.join("data"), copy.folder.0.join("data"));
+    let (from, to) = (of.dir.0.join("data"), copy.dir.0.join("data"));
     fs::remove_dir_all(&to).unwrap();
     fs::create_dir(&to).unwrap();
     for file in of.files() {
@@ -142,7 +142,7 @@ fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() 
 }
 
 #[test]
-fn a_folder_under_another_name_replaces_its_site_or_runs_beside_it() {
+fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -159,13 +159,13 @@ fn a_folder_under_another_name_replaces_its_site_or_runs_beside_it() {
 }
 
 #[test]
-fn a_folder_is_not_repaired_into_one_that_is_in_use() {
-    let folder = Folder::new();
-    fs::write(folder.0.join("something"), "").unwrap();
+fn a_directory_is_not_repaired_into_one_that_is_in_use() {
+    let dir = TempDir::new();
+    fs::write(dir.0.join("something"), "").unwrap();
     let mut site = Site::start("paris", "");
     site.stop();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.arg("repair").arg(site.folder.0.join("data")).arg("--to").arg(&folder.0);
+    command.arg("repair").arg(site.dir.0.join("data")).arg("--to").arg(&dir.0);
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(254));
     assert!(String::from_utf8(ended.stderr).unwrap().contains("not empty"));
@@ -182,24 +182,24 @@ fn a_repair_reports_that_the_newest_file_was_emptied() {
 }
 
 #[test]
-fn a_folder_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
+fn a_directory_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
     for name in site.files().filter(|name| name == "folder" || name.starts_with("log-")) {
-        fs::remove_file(site.folder.0.join("data").join(name)).unwrap();
+        fs::remove_file(site.dir.0.join("data").join(name)).unwrap();
     }
-    let problem = refusal(&site.folder, "--data data");
+    let problem = refusal(&site.dir, "--data data");
     assert!(problem.contains("`folder` is missing"), "{problem}");
 }
 
 #[test]
-fn a_folder_without_its_name_asks_for_it() {
+fn a_directory_without_its_name_asks_for_it() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
-    fs::write(site.folder.0.join("data/site"), "").unwrap();
-    let problem = refusal(&site.folder, "--data data");
+    fs::write(site.dir.0.join("data/site"), "").unwrap();
+    let problem = refusal(&site.dir, "--data data");
     assert!(problem.contains("`site` is missing; give the name of the site with --site"), "{problem}");
     // Starts with `--site paris`.
     site.restart();

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-use crate::{Folder, Site};
+use crate::{Site, TempDir};
 
 /// Runs a server that must not start, and returns its error message.
-pub(crate) fn refusal(folder: &Folder, options: &str) -> String {
+pub(crate) fn refusal(dir: &TempDir, options: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["serve", "--port", "0"]).args(options.split_whitespace()).current_dir(&folder.0);
+    command.args(["serve", "--port", "0"]).args(options.split_whitespace()).current_dir(&dir.0);
     // Empty variables count as not set.
     for name in ["REQUIREPASS", "SECRET", "SITE", "PEER", "MAXCLIENTS", "CONFIG"] {
         command.env(format!("QUIPU_{name}"), "");
@@ -25,9 +25,9 @@ fn a_server_refuses_what_would_not_be_safe() {
     assert!(client.call("AUTH wrong").starts_with("-WRONGPASS"));
     client.expect(&[("AUTH sesame", "+OK"), ("SET k v", "+OK")]);
 
-    assert!(refusal(&site.folder, "--data data").contains("another server uses"));
+    assert!(refusal(&site.dir, "--data data").contains("another server uses"));
     for empty in ["", " --requirepass= --secret="] {
-        let problem = refusal(&site.folder, &format!("--data other --bind 0.0.0.0{empty}"));
+        let problem = refusal(&site.dir, &format!("--data other --bind 0.0.0.0{empty}"));
         assert!(problem.contains("--requirepass"), "{problem}");
     }
     let members = Command::new(env!("CARGO_BIN_EXE_quipu"))
@@ -36,7 +36,7 @@ fn a_server_refuses_what_would_not_be_safe() {
         .unwrap();
     assert!(String::from_utf8(members.stderr).unwrap().contains("requires a password"));
 
-    assert!(refusal(&site.folder, "--data other --peer 127.0.0.1").contains("HOST:PORT"));
+    assert!(refusal(&site.dir, "--data other --peer 127.0.0.1").contains("HOST:PORT"));
 
     // A site without the secret receives no content.
     let stranger = Site::start("stranger", &format!("--secret two --peer 127.0.0.1:{}", site.port));
@@ -45,11 +45,11 @@ fn a_server_refuses_what_would_not_be_safe() {
 
 #[test]
 fn a_file_of_settings_is_read_like_flags() {
-    let folder = Folder::new();
-    let path = folder.0.join("quipu.conf");
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
     for (line, problem) in [("maxclients = nine", "nine"), ("site 'north\tsea'", "tabs")] {
         std::fs::write(&path, format!("# a comment\n{line}\n")).unwrap();
-        let refusal = refusal(&folder, "--config quipu.conf");
+        let refusal = refusal(&dir, "--config quipu.conf");
         assert!(refusal.contains(problem), "{refusal}");
     }
     std::fs::write(&path, "\u{feff}fsync\talways  # safe\nmaxclients 2\nrequirepass \"\"\nport =\n").unwrap();
@@ -61,8 +61,8 @@ fn a_file_of_settings_is_read_like_flags() {
 
 #[test]
 fn a_password_in_quotes_is_accepted_with_them_too() {
-    let folder = Folder::new();
-    let path = folder.0.join("quipu.conf");
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     site.client().expect(&[("AUTH sesame", "+OK")]);
@@ -72,8 +72,8 @@ fn a_password_in_quotes_is_accepted_with_them_too() {
 
 #[test]
 fn commands_that_people_of_redis_type_by_habit_are_answered() {
-    let folder = Folder::new();
-    let path = folder.0.join("quipu.conf");
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "tcp-backlog 128\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     let mut client = site.client();

@@ -78,9 +78,9 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
     assert!(client.call("SUBSCRIBE news").contains("subscribe"));
     paris.client().call("PUBLISH news hello");
     assert!(client.reply().contains("hello"));
-    // It needs no folder.
+    // It needs no directory.
     reader.kill();
-    std::fs::remove_dir_all(reader.folder.0.join("data")).unwrap();
+    std::fs::remove_dir_all(reader.dir.0.join("data")).unwrap();
     assert_eq!(paris.client().call("INCR n"), ":1");
     reader.restart();
     until_all(&[&reader], "GET n", "\"1\"");
@@ -114,7 +114,7 @@ fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
 fn messages_that_nats_does_not_accept_are_named_at_once() {
     let mut nats = Nats::start();
     nats.stop();
-    std::fs::write(nats.folder.0.join("conf"), "max_payload: 65536").unwrap();
+    std::fs::write(nats.dir.0.join("conf"), "max_payload: 65536").unwrap();
     nats.restart();
     let site = Site::start("paris", &nats.option());
     site.until_reported("NATS accepts only messages of 65536 bytes");
@@ -178,7 +178,7 @@ fn a_site_of_another_cluster_does_not_disturb_the_log() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn with_fsync_log_a_site_that_loses_its_folder_loses_no_acknowledged_write() {
+fn with_fsync_log_a_site_that_loses_its_directory_loses_no_acknowledged_write() {
     let mut nats = Nats::start();
     let mut site = Site::start("paris", &format!("{} --fsync log", nats.option()));
     site.client().until("SET k v", |reply| reply == "+OK");
@@ -187,7 +187,7 @@ fn with_fsync_log_a_site_that_loses_its_folder_loses_no_acknowledged_write() {
         assert_eq!(client.call("INCR n"), format!(":{number}"));
     }
     site.kill();
-    std::fs::remove_dir_all(site.folder.0.join("data")).unwrap();
+    std::fs::remove_dir_all(site.dir.0.join("data")).unwrap();
     site.restart();
     until_all(&[&site], "GET n", "\"100\"");
     // Without the log no write is durable, but the content can be read.

@@ -35,14 +35,14 @@ impl Distant {
 
     fn back_up(&self) {
         let mut command = Command::new(program());
-        command.args(["backup", "backup", "--data", "data"]).current_dir(&self.site.folder.0);
+        command.args(["backup", "backup", "--data", "data"]).current_dir(&self.site.dir.0);
         assert!(command.output().unwrap().status.success());
     }
 
     fn restart(&mut self, from_backup: bool) {
         assert_eq!(self.site.stop(), Some(0));
         if from_backup {
-            let directory = &self.site.folder.0;
+            let directory = &self.site.dir.0;
             fs::remove_dir_all(directory.join("data")).unwrap();
             fs::rename(directory.join("backup"), directory.join("data")).unwrap();
         }

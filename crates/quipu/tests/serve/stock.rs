@@ -43,18 +43,18 @@ fn each_piece_is_sold_once_and_at_every_site() {
 }
 
 #[test]
-fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_folder_has_none() {
+fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_none() {
     let mut paris = Site::start("paris", "");
     paris.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5"), ("QUIPU.STOCK TAKE tickets 2", ":3")]);
     paris.kill();
     paris.restart();
     paris.client().expect(&[("QUIPU.STOCK TAKE tickets 1", ":2")]);
     assert_eq!(paris.stop(), Some(0));
-    let folder = paris.folder.0.clone();
+    let dir = paris.dir.0.clone();
     for words in
         [["cp", "-a", "data", "copy"], ["mv", "-T", "data", "original"], ["mv", "-T", "copy", "data"]]
     {
-        assert!(Command::new(words[0]).args(&words[1..]).current_dir(&folder).status().unwrap().success());
+        assert!(Command::new(words[0]).args(&words[1..]).current_dir(&dir).status().unwrap().success());
     }
     paris.restart();
     let shown = r#"*["left" :0 "here" :0 "others" *[] "lost" :2]"#;

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::tools::tools;
-use crate::{Client, Folder, Site, program, wait_for};
+use crate::{Client, Site, TempDir, program, wait_for};
 
-/// A script for `redis-py`. Its arguments are a port and the folder of the certificates.
+/// A script for `redis-py`. Its arguments are a port and the directory of the certificates.
 const PYTHON: &str = "
 import redis, sys
 port, folder = int(sys.argv[1]), sys.argv[2]
-files = {'ssl_ca_certs': f'{folder}/ca.crt', 'ssl_certfile': f'{folder}/client.crt', 'ssl_keyfile': f'{folder}/client.key'}
+files = {'ssl_ca_certs': f'{dir}/ca.crt', 'ssl_certfile': f'{dir}/client.crt', 'ssl_keyfile': f'{dir}/client.key'}
 client = redis.Redis(port=port, ssl=True, **files)
 pipe = client.pipeline(transaction=False)
 for number in range(2000):
@@ -30,7 +30,7 @@ print(messages.get_message(timeout=5)['data'].decode())";
 const NODE: &str = "
 const fs = require('node:fs'), { Redis } = require('ioredis');
 const [port, folder] = process.argv.slice(1);
-const read = (name) => fs.readFileSync(`${folder}/${name}`);
+const read = (name) => fs.readFileSync(`${dir}/${name}`);
 const tls = { ca: read('ca.crt'), cert: read('client.crt'), key: read('client.key') };
 const client = new Redis({ port, tls });
 client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, text]]) => {
@@ -39,14 +39,14 @@ client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, te
 });";
 
 /// Makes certificates as `docs/server/security.md` does: an authority, and a certificate for each name.
-pub(crate) fn certificates(folder: &Path, names: &[&str]) {
+pub(crate) fn certificates(dir: &Path, names: &[&str]) {
     let make = |name: &str, more: &str| {
         let files = format!("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout {name}.key -out {name}.crt");
         let line = format!("req -x509 -nodes -days 30 -subj /CN={name} {files} {more}");
-        let output = Command::new("openssl").args(line.split(' ')).current_dir(folder).output().unwrap();
+        let output = Command::new("openssl").args(line.split(' ')).current_dir(dir).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
-    if !folder.join("ca.crt").exists() {
+    if !dir.join("ca.crt").exists() {
         make("ca", "-batch");
     }
     for name in names {
@@ -68,9 +68,9 @@ pub(crate) fn says_hello(command: &mut Command) {
 #[test]
 #[ignore = "needs redis-cli, redis-py and ioredis"]
 fn clients_use_tls() {
-    let folder = Folder::new();
-    certificates(&folder.0, &["server", "client"]);
-    let files = folder.0.display();
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server", "client"]);
+    let files = dir.0.display();
     let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let site = Site::start(
         "paris",
@@ -85,15 +85,15 @@ fn clients_use_tls() {
     let cli = |options: &str| {
         let mut command = Command::new("redis-cli");
         command.args(["-p", &port, "--tls", "--cacert", "ca.crt"]).args(options.split_whitespace());
-        command.current_dir(&folder.0);
+        command.current_dir(&dir.0);
         command
     };
     says_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
     let output = cli("PING").output().unwrap();
     assert!(!String::from_utf8_lossy(&output.stdout).contains("PONG"), "a client needs a certificate");
-    says_hello(Command::new(tools().join("python/bin/python")).args(["-c", PYTHON, &port]).arg(&folder.0));
+    says_hello(Command::new(tools().join("python/bin/python")).args(["-c", PYTHON, &port]).arg(&dir.0));
     let modules = tools().join("javascript/node_modules");
-    says_hello(Command::new("node").env("NODE_PATH", modules).args(["-e", NODE, &port]).arg(&folder.0));
+    says_hello(Command::new("node").env("NODE_PATH", modules).args(["-e", NODE, &port]).arg(&dir.0));
     let mut plain = Client::connect(free);
     plain.send(b"PING\r\n");
     assert!(!plain.rest().contains("PONG"));
@@ -102,9 +102,9 @@ fn clients_use_tls() {
 
 #[test]
 fn commands_say_what_a_port_with_tls_needs() {
-    let folder = Folder::new();
-    certificates(&folder.0, &["server", "client"]);
-    let files = folder.0.display();
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server", "client"]);
+    let files = dir.0.display();
     let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let identity = format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let plain = Site::start("oslo", "");
@@ -113,14 +113,14 @@ fn commands_say_what_a_port_with_tls_needs() {
     let run = |line: &str, port: u16| {
         let server = format!("127.0.0.1:{port}");
         let mut command = Command::new(program());
-        command.args(line.split(' ')).args(["--server", &server]).current_dir(&folder.0);
+        command.args(line.split(' ')).args(["--server", &server]).current_dir(&dir.0);
         let output = command.output().unwrap();
         (
             output.status.code(),
             String::from_utf8(output.stdout).unwrap() + &String::from_utf8_lossy(&output.stderr),
         )
     };
-    std::fs::write(folder.0.join("dump.rdb"), b"REDIS0011\xff").unwrap();
+    std::fs::write(dir.0.join("dump.rdb"), b"REDIS0011\xff").unwrap();
     for (line, port, cure) in [
         ("members", site.port, "accepts only TLS: set --cacert"),
         ("home paris", site.port, "accepts only TLS: set --cacert"),
@@ -139,9 +139,9 @@ fn commands_say_what_a_port_with_tls_needs() {
 
 #[test]
 fn certificates_are_read_again() {
-    let folder = Folder::new();
-    certificates(&folder.0, &["server", "other"]);
-    let files = folder.0.display();
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server", "other"]);
+    let files = dir.0.display();
     let site = Site::start(
         "paris",
         &format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"),
@@ -156,11 +156,10 @@ fn certificates_are_read_again() {
     };
     assert_eq!(shown().trim(), "subject=CN = server");
     for kind in ["crt", "key"] {
-        std::fs::copy(folder.0.join(format!("other.{kind}")), folder.0.join(format!("server.{kind}")))
-            .unwrap();
+        std::fs::copy(dir.0.join(format!("other.{kind}")), dir.0.join(format!("server.{kind}"))).unwrap();
     }
     wait_for("the new certificate", || shown().contains("other").then_some(()));
-    certificates(&folder.0, &["third"]);
+    certificates(&dir.0, &["third"]);
     let change = format!("CONFIG SET tls-cert-file {files}/third.crt");
     assert!(client.call(&change).contains("Unable to update TLS configuration"), "its key is missing");
     client.expect(&[
@@ -172,9 +171,9 @@ fn certificates_are_read_again() {
 
 #[test]
 fn sites_change_to_tls_one_after_the_other() {
-    let folder = Folder::new();
-    certificates(&folder.0, &["paris", "tokyo"]);
-    let files = folder.0.display();
+    let dir = TempDir::new();
+    certificates(&dir.0, &["paris", "tokyo"]);
+    let files = dir.0.display();
     let change = |site: &mut Site, rule: &str| {
         let name = &site.name;
         site.options = format!(
@@ -205,7 +204,7 @@ fn sites_change_to_tls_one_after_the_other() {
     assert!(oslo.client().call("GET n").starts_with("-LOADING"));
     let server = format!("127.0.0.1:{}", paris.port);
     let mut members = Command::new(program());
-    members.args(["members", "--server", &server, "--cacert"]).arg(folder.0.join("ca.crt"));
+    members.args(["members", "--server", &server, "--cacert"]).arg(dir.0.join("ca.crt"));
     let output = String::from_utf8(members.output().unwrap().stdout).unwrap();
     assert!(output.contains("this site") && output.contains("linked"), "{output}");
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use quipu_server::FORMAT;
 
-use crate::{Folder, Site, program, tool, wait_for};
+use crate::{Site, TempDir, program, tool, wait_for};
 
 /// The last release with an older format. `cargo xtask test` builds it.
 const OLDER_FORMAT: &str = "quipu-a41cb8c";
@@ -96,8 +96,8 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
 #[ignore = "needs the release a41cb8c"]
 fn sites_of_two_releases_read_the_secret_of_one_file() {
     let previous = tool(OLDER_FORMAT).into_os_string();
-    let folder = Folder::new();
-    let path = folder.0.join("quipu.conf");
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "secret \"one # two\"  # for all sites\n").unwrap();
     let options = format!("--config {}", path.display());
     let paris = Site::start_as(&previous, "paris", &options);

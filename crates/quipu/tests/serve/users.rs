@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{Folder, Site};
+use crate::{Site, TempDir};
 
 const NO_KEY: &str = "-NOPERM this user has no permissions to access one of the keys used as arguments";
 
@@ -46,8 +46,8 @@ fn all_sites_have_the_same_users() {
 
 #[test]
 fn users_come_from_a_file() {
-    let folder = Folder::new();
-    let file = folder.0.join("users.acl");
+    let dir = TempDir::new();
+    let file = dir.0.join("users.acl");
     fs::write(&file, "user default off\nuser ana on >pw ~* &* +@all\n").unwrap();
     let mut site = Site::start("paris", &format!("--aclfile {}", file.display()));
     let mut client = site.client();

@@ -128,7 +128,7 @@ fn linked_sites(set: &Path) -> u8 {
     let log = tokyo.newest("log-");
     log.set_len(log.metadata().unwrap().len() - 3).unwrap();
 
-    copy_directory(&tokyo.folder.0.join("data"), &set.join("folder"));
+    copy_directory(&tokyo.dir.0.join("data"), &set.join("folder"));
     let writes = QUESTIONS.lines().skip_while(|line| !line.is_empty()).skip(1);
     let replies = replies(&open(&set.join("folder"), ""), reads_of_both_databases().chain(writes));
     assert!(!replies.contains("EXISTS torn\t:1"), "the end of the log is not torn:\n{replies}");
@@ -157,7 +157,7 @@ fn backup(set: &Path) {
     site.client().expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&site, 0);
     let mut backup = Command::new(program());
-    let backup = backup.arg("backup").arg(set.join("backup")).current_dir(&site.folder.0);
+    let backup = backup.arg("backup").arg(set.join("backup")).current_dir(&site.dir.0);
     let output = backup.args(["--data", "data"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     fs::write(set.join("backup-replies"), replies(&site, reads())).unwrap();
@@ -170,7 +170,7 @@ fn ranges(set: &Path) {
     let replies = replies(&site, reads());
     let answered: Vec<&str> = replies.split_inclusive('\n').filter(|line| !line.contains("\t-")).collect();
     assert_eq!(site.stop(), Some(0));
-    copy_directory(&site.folder.0.join("data"), &set.join("ranges"));
+    copy_directory(&site.dir.0.join("data"), &set.join("ranges"));
     fs::write(set.join("ranges-replies"), answered.concat()).unwrap();
 }
 
@@ -194,6 +194,6 @@ fn shared_log(set: &Path) {
     drop((paris, tokyo));
     nats.stop();
     assert!(fs::metadata(nats.messages("OBJ_shop").join("1.blk")).unwrap().len() > 10_000, "no snapshot");
-    copy_directory(&nats.folder.0.join("jetstream"), &set.join("shared-log"));
+    copy_directory(&nats.dir.0.join("jetstream"), &set.join("shared-log"));
     fs::write(set.join("shared-log-replies"), expected).unwrap();
 }

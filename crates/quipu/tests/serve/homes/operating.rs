@@ -12,10 +12,10 @@ use crate::proxy::Proxy;
 use crate::settings::refusal;
 use crate::{Site, wait_for};
 
-/// Runs `quipu` in a site's folder. Returns true if it succeeds, and all its output.
+/// Runs `quipu` in a site's directory. Returns true if it succeeds, and all its output.
 fn quipu(site: &Site, arguments: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    let output = command.args(arguments.split(' ')).current_dir(&site.folder.0).output().unwrap();
+    let output = command.args(arguments.split(' ')).current_dir(&site.dir.0).output().unwrap();
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
@@ -37,8 +37,8 @@ fn sync(from: &Site, to: &Site) {
 }
 
 fn restore(site: &Site) {
-    fs::remove_dir_all(site.folder.0.join("data")).unwrap();
-    fs::rename(site.folder.0.join("backup"), site.folder.0.join("data")).unwrap();
+    fs::remove_dir_all(site.dir.0.join("data")).unwrap();
+    fs::rename(site.dir.0.join("backup"), site.dir.0.join("data")).unwrap();
 }
 
 /// Starts paris and tokyo, which paris reaches only through the proxy. Tokyo does not find paris after a restart.
@@ -115,13 +115,13 @@ fn an_unreachable_home_is_shown_everywhere() {
 
 #[test]
 fn a_cluster_from_before_homes_warns_until_it_has_one() {
-    let folder = crate::Folder::new();
+    let dir = crate::TempDir::new();
     let recorded = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/4/folder");
-    fs::create_dir(folder.0.join("data")).unwrap();
+    fs::create_dir(dir.0.join("data")).unwrap();
     for file in fs::read_dir(recorded).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), folder.0.join("data").join(file.file_name())).unwrap();
+        fs::copy(file.path(), dir.0.join("data").join(file.file_name())).unwrap();
     }
-    let tokyo = Site::start_in(folder, "tokyo", "");
+    let tokyo = Site::start_in(dir, "tokyo", "");
     tokyo.client().expect(&[("QUIPU.FORGET paris", ":1")]);
     until_info(&tokyo, "home_missing:0");
     let oslo = Site::join("oslo", &tokyo);
@@ -203,10 +203,8 @@ fn a_directory_without_its_manifest_must_be_repaired() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
-    fs::remove_file(site.folder.0.join("data/folder")).unwrap();
-    assert!(
-        refusal(&site.folder, "--data data").contains("`folder` is missing; recover it with `quipu repair")
-    );
+    fs::remove_file(site.dir.0.join("data/folder")).unwrap();
+    assert!(refusal(&site.dir, "--data data").contains("`folder` is missing; recover it with `quipu repair"));
     assert!(site.files().all(|name| name != "open-metrics"));
     assert!(
         quipu(&site, "repair data --to backup")

@@ -10,32 +10,32 @@ use crate::following::request;
 use crate::proxy::Proxy;
 use crate::ranges::Machine;
 use crate::redis::{FORMS, Redis, random_command};
-use crate::{Client, Folder, Site, program};
+use crate::{Client, Site, TempDir, program};
 
-fn file(folder: &Folder, name: &str, lines: &str) -> PathBuf {
-    let path = folder.0.join(name);
+fn file(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
+    let path = dir.0.join(name);
     fs::write(&path, lines.split("; ").map(request).collect::<String>()).unwrap();
     path
 }
 
 #[test]
 fn replacing_changes_only_the_keys_that_the_file_ends_with() {
-    let (site, folder) = (Site::start("paris", ""), Folder::new());
+    let (site, dir) = (Site::start("paris", ""), TempDir::new());
     let mut client = site.client();
     client.expect(&[("MSET other 1 gone 1 n 100", "+OK")]);
     let lines = "SET old 1; FLUSHALL; SET gone 2; DEL gone; FLUSHDB; SELECT 1; INCR n; PEXPIREAT n 5; PERSIST n; SWAPDB 0 1";
-    assert_eq!(import(&file(&folder, "a.aof", lines), &site, &["--replace"]).0, 0);
+    assert_eq!(import(&file(&dir, "a.aof", lines), &site, &["--replace"]).0, 0);
     client.expect(&[("MGET other gone n old", "*[\"1\" \"1\" \"1\" $-1]")]);
     // An incremental file continues an earlier import.
-    let (code, output) = import(&file(&folder, "a.1.incr.aof", "FLUSHALL; INCR n"), &site, &["--replace"]);
+    let (code, output) = import(&file(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"), &site, &["--replace"]);
     assert!(code == 1 && output.contains("the server's other keys): FLUSHALL"), "{code}: {output}");
     client.expect(&[("MGET other n", "*[\"1\" \"2\"]")]);
 }
 
 #[test]
 fn commands_of_a_file_combine_keys_of_several_shards() {
-    let (machine, folder) = (Machine::start("--cores 2"), Folder::new());
-    let path = file(&folder, "a.aof", "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b");
+    let (machine, dir) = (Machine::start("--cores 2"), TempDir::new());
+    let path = file(&dir, "a.aof", "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b");
     let server = format!("127.0.0.1:{}", machine.port);
     let (code, output) = run(&["import", path.to_str().unwrap(), "--server", &server]);
     assert!(code == 0 && output.contains("imported 3 keys, 5 commands"), "{code}: {output}");
@@ -46,8 +46,8 @@ fn commands_of_a_file_combine_keys_of_several_shards() {
 #[test]
 fn keys_expire_after_an_import_that_a_signal_has_ended() {
     for (signal, code) in [("-TERM", Some(143)), ("-KILL", None)] {
-        let (site, folder) = (Site::start("paris", ""), Folder::new());
-        let path = folder.0.join("a.aof");
+        let (site, dir) = (Site::start("paris", ""), TempDir::new());
+        let path = dir.0.join("a.aof");
         assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
         let mut command = Command::new(program());
         command.arg("import").arg(&path).args(["--server", &format!("127.0.0.1:{}", site.port)]);
@@ -70,32 +70,32 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
 
 #[test]
 fn damage_and_evicted_keys_are_reported() {
-    let (site, folder) = (Site::start("paris", ""), Folder::new());
+    let (site, dir) = (Site::start("paris", ""), TempDir::new());
     let cut = request("MULTI") + &request("SET a 1");
     for (name, bytes, code, text) in [
         ("a.aof", "*0\r\n", 255, "damaged at byte 4"),
         ("a.rdb", "", 255, "the end is missing"),
         ("a.aof", &cut, 1, "the last transaction is incomplete"),
     ] {
-        fs::write(folder.0.join(name), bytes).unwrap();
-        let result = import(&folder.0.join(name), &site, &[]);
+        fs::write(dir.0.join(name), bytes).unwrap();
+        let result = import(&dir.0.join(name), &site, &[]);
         assert!(result.0 == code && result.1.contains(text), "{result:?}");
     }
     site.client().expect(&[("DBSIZE", ":0")]);
     let site = Site::start("tokyo", "--maxmemory 8 --maxmemory-policy allkeys-lru");
     let lines: Vec<_> = (0..160).map(|n| format!("SET k{n} {}", "x".repeat(100_000))).collect();
-    let (code, output) = import(&file(&folder, "a.aof", &lines.join("; ")), &site, &[]);
+    let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &site, &[]);
     assert!(code == 1 && output.contains("has evicted keys"), "{code}: {output}");
 }
 
 #[test]
 fn keys_that_another_site_evicts_are_reported() {
-    let (paris, folder) = (Site::start("paris", ""), Folder::new());
+    let (paris, dir) = (Site::start("paris", ""), TempDir::new());
     let tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru", "+OK")]);
     paris.client().until("INFO replication", |info| info.contains("evicting_peers:1"));
     let lines: Vec<_> = (0..160).map(|n| format!("SET k{n} {}", "x".repeat(100_000))).collect();
-    let (code, output) = import(&file(&folder, "a.aof", &lines.join("; ")), &paris, &[]);
+    let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &paris, &[]);
     assert!(code == 1 && output.contains("another site has evicted"), "{code}: {output}");
 }
 
@@ -120,7 +120,7 @@ fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let (other, wanted) = (Site::start("tokyo", ""), content(redis.port));
     assert_eq!(content(site.port), wanted);
     for options in [&[][..], &["--replace"]] {
-        assert_eq!(import(&redis.folder.0.join("appendonlydir"), &other, options).0, 0);
+        assert_eq!(import(&redis.dir.0.join("appendonlydir"), &other, options).0, 0);
         assert_eq!(content(other.port), wanted);
     }
 }
