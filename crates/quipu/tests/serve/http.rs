@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::tls::{certificates, says_hello};
-use crate::{PATIENCE, Site, TempDir, wait_for};
+use crate::{Site, TIMEOUT, TempDir, wait_for};
 
 /// The status, the head and the body of a response.
 pub(crate) struct Response {
@@ -41,7 +41,7 @@ impl Site {
 
 pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let host = if head.contains("Host:") { "" } else { "Host: localhost\r\n" };
     let length = body.len();
     let head =

@@ -6,14 +6,14 @@ use std::net::TcpStream;
 use serde_json::json;
 
 use crate::http::open;
-use crate::{PATIENCE, Site, wait_for};
+use crate::{Site, TIMEOUT, wait_for};
 
 #[test]
 fn a_body_that_does_not_end_gets_a_timeout() {
     let site = Site::start("paris", "--http 0");
     site.client().expect(&[("CONFIG SET http-timeout 1", "+OK")]);
     let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
         .write_all(b"POST /v1/commands HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n[")
         .unwrap();

@@ -60,7 +60,7 @@ use client::Client;
 use tools::tool;
 
 /// Time limit of every wait.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running server with a directory of its own.
 struct Site {
@@ -253,7 +253,7 @@ fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
         if let Some(result) = attempt() {
             return result;
         }
-        assert!(begin.elapsed() < PATIENCE, "still waiting: {what}");
+        assert!(begin.elapsed() < TIMEOUT, "still waiting: {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }

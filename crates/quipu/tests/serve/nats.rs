@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::{PATIENCE, TempDir, free_ports, tool};
+use crate::{TIMEOUT, TempDir, free_ports, tool};
 
 /// A running NATS server.
 pub(crate) struct Nats {
@@ -54,7 +54,7 @@ impl Nats {
     /// Sends a request, and returns the reply.
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
         write!(stream, "{login}\r\nSUB reply 1\r\nPUB {subject} reply {}\r\n{body}\r\n", body.len()).unwrap();
         let mut lines = BufReader::new(stream).lines().map(Result::unwrap);

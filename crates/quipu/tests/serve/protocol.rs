@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
-use crate::{PATIENCE, Site};
+use crate::{Site, TIMEOUT};
 
 #[test]
 fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
@@ -193,8 +193,8 @@ fn a_pipeline_of_any_depth_is_answered_in_order() {
 fn a_client_may_write_a_large_pipeline_before_it_reads() {
     let site = Site::start("paris", "");
     let mut stream = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
-    stream.set_write_timeout(Some(PATIENCE)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_write_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     // More than the operating system buffers in both directions.
     let (count, text) = (100, format!("$1000000\r\n{}\r\n", "x".repeat(1_000_000)));
     stream.write_all(format!("*2\r\n$4\r\nECHO\r\n{text}").repeat(count).as_bytes()).unwrap();

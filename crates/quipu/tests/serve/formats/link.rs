@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hmac::{Hmac, KeyInit, Mac};
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// The beginning of a link's first message: site, life, cluster, address, and the challenge that the other end answers.
 type Hello<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
@@ -67,7 +67,7 @@ pub(super) fn play_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
 /// Plays the recorded site that had begun the link.
 pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (command, _, mut rest) = split_command(recorded);
     stream.write_all(command).unwrap();
     let answer = proof(&read_message(&mut stream));
