@@ -1,4 +1,4 @@
-//! The board and the alerts of `deploy`, with a real Prometheus that reads real servers.
+//! The dashboard and the alerts of `deploy`, with a real Prometheus that reads real servers.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -62,14 +62,14 @@ impl Drop for Prometheus {
 
 #[test]
 #[ignore = "needs Prometheus"]
-fn every_panel_of_the_board_shows_something() {
+fn every_panel_of_the_dashboard_shows_something() {
     let program = tool("prometheus");
     let paris = Site::start("paris", "--maxmemory 1gb");
     let tokyo = Site::join("tokyo", &paris);
     let prometheus = Prometheus::start(&program, &[&paris, &tokyo]);
-    let board = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
-    let board: Value = serde_json::from_str(&board).unwrap();
-    let panels = board["panels"].as_array().unwrap();
+    let dashboard = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
+    let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap();
     let queries = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
     let queries = queries.map(|target| target["expr"].as_str().unwrap());
     let queries: Vec<_> =
