@@ -169,9 +169,9 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
             let before = ALLOCATOR.total_allocated();
             from = store.snapshot_chunk(at, 1000).1;
             let taken = ALLOCATOR.total_allocated() - before;
-            assert!(taken < 50_000, "{command}: piece {chunks} took {taken} bytes");
+            assert!(taken < 50_000, "{command}: chunk {chunks} took {taken} bytes");
             chunks += 1;
         }
-        assert!(chunks > MEMBERS / 200, "{command}: {chunks} pieces");
+        assert!(chunks > MEMBERS / 200, "{command}: {chunks} chunks");
     }
 }

@@ -67,7 +67,7 @@ fn announced_lengths_take_no_memory() {
 }
 
 #[test]
-fn a_request_may_come_in_pieces() {
+fn a_request_may_come_in_chunks() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     for byte in b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n\r\n\r\n" {

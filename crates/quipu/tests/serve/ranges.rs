@@ -326,7 +326,7 @@ fn ranges_move_between_servers_without_losing_a_write() {
             move_range(range, from, to).unwrap();
         }
     });
-    // The pieces of a stock have moved with their range.
+    // The units of a stock have moved with their range.
     assert_eq!(call(ann, "QUIPU.STOCK TAKE {foo}tickets 5"), ":0");
     // Servers that have given a range up are no members any more.
     Client::connect(bob).until("QUIPU.MEMBERS", |members| !members.contains("away"));

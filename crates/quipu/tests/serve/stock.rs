@@ -4,7 +4,7 @@ use std::process::Command;
 
 use crate::Site;
 
-/// Lets many clients of several sites buy one piece at a time until they are refused. Returns the number of sales.
+/// Lets many clients of several sites buy one unit at a time until they are refused. Returns the number of sales.
 fn sell_out(sites: &[&Site]) -> usize {
     std::thread::scope(|scope| {
         let buyers: Vec<_> = (0..8)
@@ -20,7 +20,7 @@ fn sell_out(sites: &[&Site]) -> usize {
 }
 
 #[test]
-fn each_piece_is_sold_once_and_at_every_site() {
+fn each_unit_is_sold_once_and_at_every_site() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     paris.client().expect(&[("QUIPU.STOCK ADD tickets 300", ":300")]);

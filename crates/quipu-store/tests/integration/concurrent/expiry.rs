@@ -242,10 +242,10 @@ fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_chunks() {
         let mut runs = 0;
         while let Some(mut sites) = snapshot_while_values_move(add, runs) {
             let counts = [0, 1].map(|site| show(&sites.call(site, count)));
-            assert_eq!(counts, ["200", "200"], "{add}, after {runs} pieces");
+            assert_eq!(counts, ["200", "200"], "{add}, after {runs} chunks");
             runs += 1;
         }
-        assert!(runs > 1, "{add}: the key needs several pieces");
+        assert!(runs > 1, "{add}: the key needs several chunks");
     }
 }
 

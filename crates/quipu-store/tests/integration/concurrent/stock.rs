@@ -3,7 +3,7 @@
 use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store, lines};
 use quipu_store::{Database, execute};
 
-/// Returns two linked sites, of which the first has ten pieces.
+/// Returns two linked sites, of which the first has ten units.
 fn shops() -> Sites {
     shops_of(FORMAT)
 }
@@ -20,7 +20,7 @@ fn shops_of(format: u8) -> Sites {
     sites
 }
 
-/// Returns the numbers of pieces that each site finds here and in total.
+/// Returns the numbers of units that each site finds here and in total.
 fn shown(sites: &mut Sites) -> [(i64, i64); 2] {
     sites.heal();
     [0, 1].map(|site| {
@@ -95,7 +95,7 @@ fn an_addition_beside_a_removal_is_shown_as_lost() {
 }
 
 #[test]
-fn a_sale_after_an_unknown_expiry_brings_no_pieces_back() {
+fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     let mut sites = shops();
     sites.call(1, "PEXPIRE k 1000");
     sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 2000));
@@ -168,7 +168,7 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
 }
 
 #[test]
-fn no_mix_of_removals_and_expiries_makes_pieces() {
+fn no_mix_of_removals_and_expiries_makes_units() {
     for seed in 0..60 {
         let mut sites = shops();
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -227,7 +227,7 @@ fn no_mix_of_removals_and_expiries_makes_pieces() {
     }
 }
 
-/// The absent site knows the pieces, but not the sale.
+/// The absent site knows the units, but not the sale.
 #[test]
 fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     let mut sites = shops();
