@@ -40,7 +40,7 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         ("OBJECT FREQ new", ":5"),
         ("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb", "+OK"),
     ]);
-    // No key has a deadline.
+    // No key has an expiry.
     assert!(client.call("SET new 2").starts_with("-OOM"));
 }
 

@@ -17,7 +17,7 @@ fn apart() -> ([Site; 2], [Proxy; 2]) {
 }
 
 #[test]
-fn a_client_repeats_a_step_at_another_site_during_a_cut() {
+fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
     let ([paris, tokyo], proxies) = apart();
     let mut clients = [paris.client(), tokyo.client()];
     clients[0].expect(&[("QUIPU.INCRBY likes 5 ID a", ":5"), ("QUIPU.INCRBY likes 5 ID a", ":5")]);

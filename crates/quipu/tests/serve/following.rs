@@ -103,7 +103,7 @@ fn the_shown_place_is_that_of_executed_changes() {
 }
 
 #[test]
-fn the_first_copy_can_be_ended_at_any_time() {
+fn the_first_snapshot_can_be_ended_at_any_time() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let mut link = source.accept("PSYNC");

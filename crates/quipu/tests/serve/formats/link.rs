@@ -9,7 +9,7 @@ use hmac::{Hmac, KeyInit, Mac};
 
 use crate::TIMEOUT;
 
-/// The beginning of a link's first message: site, life, cluster, address, and the challenge that the other end answers.
+/// The beginning of a link's first message: site, incarnation, cluster, address, and the challenge that the other end answers.
 type Hello<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
 
 /// Answers the challenge in a first message, which begins with the format. The sites have no secret.
