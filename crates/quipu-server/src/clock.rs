@@ -23,8 +23,8 @@ pub(crate) fn instant() -> Instant {
     Instant::now()
 }
 
-/// Milliseconds since the first call. Unlike [`wall`], this clock never jumps. It goes on while the machine is suspended, because
-/// the wall clock would otherwise seem to have jumped.
+/// Milliseconds since the first call. Unlike [`wall`], this clock never jumps. It goes on while the machine
+/// is suspended, because the wall clock would otherwise seem to have jumped.
 #[cfg(target_os = "linux")]
 pub(crate) fn steady() -> u64 {
     use rustix::time::{ClockId, clock_gettime};

@@ -114,14 +114,14 @@ fn check_encoding(args: &[&[u8]]) {
     assert_eq!(parse(&command.bytes, true), Request::Command(args.into(), command.bytes.len()));
 }
 
-/// Returns true for commands that may take much memory: numbers of five digits and more are lengths or repetitions.
+/// Returns true for commands that may take much memory: long numbers are lengths or repetitions.
 fn takes_memory(args: &[&[u8]]) -> bool {
     let names: [&[u8]; 3] = [b"setrange", b"srandmember", b"hrandfield"];
     let is_one = |arg: &&[u8]| names.iter().any(|name| arg.eq_ignore_ascii_case(name));
     args.first().is_some_and(is_one) && args.get(2).is_some_and(|number| number.len() > 4)
 }
 
-/// Reads bytes as a segment of the WAL, and as the content of valid records. Damaged bytes rarely have a valid checksum.
+/// Reads bytes as a WAL segment, and as record contents. Damaged bytes rarely have a valid checksum.
 fn feed_wal(bytes: &[u8]) {
     let (frames, good) = records(bytes);
     assert_eq!(rest(&bytes[good..]) == Rest::Nothing, good == bytes.len());
@@ -137,8 +137,8 @@ fn feed_wal(bytes: &[u8]) {
     }
 }
 
-/// Divides bytes into parts that are not empty. Two bytes before each are its length, and the last part is as long as there
-/// are bytes.
+/// Divides bytes into parts that are not empty. Two bytes before each are its length, and the last part is as
+/// long as there are bytes.
 fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk() {
@@ -225,7 +225,7 @@ impl FuzzSite {
         let known = frames.iter().all(|frame| snapshot.receive(&frame.bytes).is_ok());
         assert!(known, "a frame of one's own is damaged");
         self.call(&[b"FLUSHALL"]);
-        // A chunk of a snapshot may hold changes whose frames have not arrived yet. Until then they cannot be removed.
+        // A snapshot chunk may hold changes whose frames have not arrived. Until then they cannot be removed.
         assert!(self.has_snapshot || self.keys().is_empty());
     }
 
@@ -264,7 +264,7 @@ fn snapshot_chunks(store: &mut Store, size: usize) -> Vec<Vec<u8>> {
     chunks.map(|(chunk, _)| chunk).collect()
 }
 
-/// Replaces the first byte by this program's version of the format, so that inputs of earlier versions remain useful.
+/// Replaces the first byte by the current format, so that inputs of earlier versions remain useful.
 fn with_format(bytes: &[u8]) -> Vec<u8> {
     bytes.iter().take(1).map(|_| FORMAT).chain(bytes.iter().skip(1).copied()).collect()
 }

@@ -41,12 +41,12 @@
 //! # Ok::<(), quipu_server::StartError>(())
 //! ```
 //!
-//! One thread runs everything that touches the store: clients, links to other sites, periodic work. A second thread
-//! writes to the disk. The changes of one turn of the event loop form one frame, which goes to the log and to the other
-//! sites.
+//! One thread runs everything that touches the store: clients, links to other sites, periodic work. A second
+//! thread writes to the disk. The changes of one turn of the event loop form one frame, which goes to the log
+//! and to the other sites.
 //!
 //! # Layers
-//! Each directory is a layer, and imports only from the rows below its own. Its `mod.rs` lists its files and its imports.
+//! Each directory is a layer, and imports only from lower rows. Its `mod.rs` lists files and imports.
 //!
 //! | layer | content |
 //! |---|---|
@@ -135,8 +135,8 @@ pub struct Ready {
     pub http: Vec<String>,
 }
 
-/// Runs a server until SIGINT or SIGTERM stops it. `ready` is called once the server listens, and `log` with every
-/// later message for the operator.
+/// Runs a server until SIGINT or SIGTERM stops it. `ready` is called once the server listens, and `log` with
+/// every later message for the operator.
 ///
 /// # Errors
 /// [`StartError`] if the server cannot start, or cannot save its latest changes.
@@ -148,7 +148,7 @@ pub fn serve(
     serve_boxed(config, Box::new(ready), Rc::new(log))
 }
 
-/// The body of [`serve`]. It is not generic, so the server is compiled once, in this crate, and not again in the caller's.
+/// The body of [`serve`]. It is not generic, so the server is compiled once, and not again by the caller.
 fn serve_boxed(
     mut config: Config,
     ready: Box<dyn FnOnce(&Ready) + '_>,

@@ -45,7 +45,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// Writes messages for the operator. It logs each state of a link once, although every attempt to connect finds the same problem.
+/// Writes messages for the operator. It logs each state of a link once, however often it recurs.
 #[derive(Clone)]
 pub(crate) struct Logger {
     sink: Rc<dyn Fn(Level, String)>,
@@ -94,7 +94,7 @@ impl Logger {
         self.log(Level::Notice, text);
     }
 
-    /// Reports a problem, or that there is none, unless this is the latest state of the link to this site or address.
+    /// Reports a problem, or its absence, unless this is the last state of the link to this site or address.
     pub(crate) fn link_state(&mut self, place: &str, state: &str) {
         if !self.is(place, state) {
             self.latest.insert(place.to_owned(), state.to_owned());

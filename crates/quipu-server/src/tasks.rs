@@ -1,7 +1,7 @@
 //! The event loop and its tasks.
 //!
-//! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures share one copy.
-//! The tasks on the path of a client's command are spawned without a box.
+//! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures
+//! share one copy. The tasks on the path of a client's command are spawned without a box.
 //!
 //! Imports: `clock`, `error`.
 
@@ -43,8 +43,8 @@ pub(crate) fn spawn(task: impl Future + 'static) -> JoinHandle<()> {
     spawn_local(task)
 }
 
-/// Runs a task without which the server cannot work. A panic ends the process, which a restart repairs; a server without the task
-/// would look healthy, and no longer commit, replicate or expire anything.
+/// Runs a task without which the server cannot work. A panic ends the process, which a restart repairs; a
+/// server without the task would look healthy, and no longer commit, replicate or expire anything.
 pub(crate) async fn essential(task: impl Future) {
     let _guard = ExitOnPanic;
     task.await;

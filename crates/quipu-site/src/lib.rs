@@ -2,8 +2,8 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! The server, the fault search and the node `store` drive the same state machine, so what ships is what was simulated. The
-//! crate uses no sockets, threads or clocks, and reaches files only through a trait.
+//! The server, the fault search and the node `store` drive the same state machine, so what ships is what was
+//! simulated. The crate uses no sockets, threads or clocks, and reaches files only through a trait.
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
@@ -31,9 +31,10 @@
 //! assert!(tokyo.store.has(b"likes"));
 //! ```
 //!
-//! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is one numbered effect
-//! on a key, and a **frame** holds the changes between two commits. The **WAL** (write-ahead log) holds frames in the order in
-//! which the site learned them. A **heartbeat** says what a site has. A **snapshot** is the whole content.
+//! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is
+//! one numbered effect on a key, and a **frame** holds the changes between two commits. The **WAL**
+//! (write-ahead log) holds frames in the order in which the site learned them. A **heartbeat** says what a
+//! site has. A **snapshot** is the whole content.
 //!
 //! # Code map
 //! Each layer imports only earlier ones, and its `mod.rs` lists its files.

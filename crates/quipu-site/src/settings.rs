@@ -10,25 +10,25 @@ pub const ON_SHARED_LOG: &str = "log:";
 /// The settings of a site.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The address at which other sites reach this one. One that begins with [`ON_SHARED_LOG`] makes the site use a shared log.
-    /// If nothing follows, the site is read-only, and no other one knows it.
+    /// The address at which other sites reach this one. One that begins with [`ON_SHARED_LOG`] makes the site
+    /// use a shared log. If nothing follows, the site is read-only, and no other one knows it.
     pub address: String,
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
-    /// The number of the cluster that the site founds if its directory is empty. Without one it joins the cluster of `peers`.
+    /// The cluster that the site founds if its directory is empty. Otherwise it joins that of `peers`.
     pub cluster: Option<NonZeroU64>,
     /// Minimum growth of the WAL after which a snapshot is saved.
     pub snapshot_after: u64,
-    /// Minimum time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
+    /// Minimum time between the starts of two saved snapshots, in ms. One can fail if the disk is full.
     pub snapshot_every: u64,
     /// Approximate size of the chunks in which a snapshot is saved, in bytes.
     pub chunk: usize,
-    /// The newest format that the site reads and writes: [`FORMAT`], except in a simulation of an older release.
+    /// Newest format that the site reads and writes: [`FORMAT`], except when simulating an older release.
     pub format: u8,
 }
 
 impl Settings {
-    /// Returns the settings of a site that founds cluster 1, and never saves a snapshot just because its WAL is long.
+    /// Returns the settings of a site that founds cluster 1, and never saves a snapshot for a long WAL.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),

@@ -2,7 +2,7 @@
 
 use quipu_store::Frame;
 
-/// The frames that a site knows, in the order in which it learned them. A position is an index or a file offset.
+/// The frames that a site knows, in the order of learning them. A position is an index or a file offset.
 pub trait Wal {
     /// The position of the first frame that is kept.
     fn begin(&self) -> u64;
@@ -43,7 +43,7 @@ pub struct Entry<'a> {
     pub next: u64,
 }
 
-/// Visits the frames from a position on, up to the first that cannot be read. Returns the position after them.
+/// Visits the frames from a position on, up to the first unreadable one. Returns the next position.
 pub(crate) fn scan(wal: &mut dyn Wal, from: u64, mut visit: impl FnMut(&Frame)) -> u64 {
     let mut position = from.max(wal.begin());
     while position < wal.end()

@@ -1,5 +1,5 @@
-//! The condition of a blocked client. The store's commands never wait: if there is no element, the reply is a null, and the host lets its
-//! client wait.
+//! The condition of a blocked client. The store's commands never wait: if there is no element, the reply is a
+//! null, and the host lets its client wait.
 //!
 //! Imports: `command`, `database`, `keyspace`, `store`, `types`.
 
@@ -13,7 +13,7 @@ use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry
 use crate::types::stream::id::Arrival;
 use crate::types::{Kind, Stream};
 
-/// The content that a client waits for under one key. A key offers either something or nothing to all clients with equal ones.
+/// The content that a client waits for under one key. Clients with equal ones are ready together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wanted(What);
 

@@ -1,8 +1,8 @@
 //! Databases 0 to 15.
 //!
-//! A database has a *place*. The names of keys at the places 1 to 15 are stored with a prefix, and those at place 0 as they are.
-//! At first, each database has the place with its own number. `SWAPDB` exchanges two places, so it takes no time in proportion
-//! to the content, and all sites learn it as one change: a field of the reserved key.
+//! A database has a *place*. The names of keys at the places 1 to 15 are stored with a prefix, and those at
+//! place 0 as they are. At first, each database has the place with its own number. `SWAPDB` exchanges two
+//! places, so it takes constant time, and all sites learn it as one change: a field of the reserved key.
 //!
 //! Imports: nothing.
 
@@ -16,15 +16,15 @@ pub const DATABASES: usize = 16;
 
 /// A database, for commands and for the stored names of their keys.
 ///
-/// `SWAPDB` gives a number another meaning, so a host asks [`Store::database`](crate::Store::database) again for each command.
+/// `SWAPDB` renumbers them, so a host asks [`Store::database`](crate::Store::database) for each command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Database {
     place: u8,
 }
 
 impl Database {
-    /// The database in which each key is its own stored name. It reaches the keys of all databases by their stored names, and is
-    /// database 0 until `SWAPDB` moves that.
+    /// The database in which each key is its own stored name. It reaches the keys of all databases by their
+    /// stored names, and is database 0 until `SWAPDB` moves that.
     pub const STORED: Self = Self { place: 0 };
 
     /// Returns the stored name of a key.

@@ -1,10 +1,10 @@
 //! The numbers of the formats in which stores write, and the first format of each feature.
 
-/// The newest format of frames and snapshots. The number is the first byte of each frame and of each snapshot's head.
+/// The newest format of frames and snapshots. It is the first byte of each frame and snapshot head.
 ///
-/// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds kinds of changes
-/// at the end of `Change`. The encoding does not describe itself, so existing kinds never change. A store writes them
-/// only once [`Store::write_format`](crate::Store::write_format) allows it.
+/// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds
+/// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
+/// change. A store writes them only once [`Store::write_format`](crate::Store::write_format) allows it.
 pub const FORMAT: u8 = 6;
 
 /// The oldest format that this program reads and writes.

@@ -2,9 +2,9 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! Every site accepts writes. Concurrent increments of a counter add up, sets and hashes keep the additions of both sides,
-//! and two sites that know the same changes have the same content. The crate uses no sockets, files, threads or clocks.
-//! `quipu-site` replicates it between sites.
+//! Every site accepts writes. Concurrent increments of a counter add up, sets and hashes keep the additions
+//! of both sides, and two sites that know the same changes have the same content. The crate uses no sockets,
+//! files, threads or clocks. `quipu-site` replicates it between sites.
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
@@ -27,39 +27,41 @@
 //!
 //! # Replication
 //!
-//! A **frame** holds the changes that a site made between two moments at which it learned something from others. Sites
-//! apply frames in causal order: a frame waits until everything that its author had seen has been applied. A removal
-//! therefore needs no list of names. It removes what its author had seen, and a concurrent addition stays. There are no
-//! tombstones and no joins of states. The content depends only on the known frames, not on the order of concurrent
-//! ones. The exception is a long string that two sites change at the same time: each may lack the other's value until that
-//! one [writes it out](Store::write_out). `FLUSHALL` is one change, after which a store applies again what the author [had not seen](Recent::allow_flush).
+//! A **frame** holds the changes that a site made between two moments at which it learned something from
+//! others. Sites apply frames in causal order: a frame waits until everything that its author had seen has
+//! been applied. A removal thus needs no list of names. It removes what its author had seen, and a concurrent
+//! addition stays. There are no tombstones and no joins of states. The content depends only on the known
+//! frames, not on the order of concurrent ones. The exception is a long string that two sites change at the
+//! same time: each may lack the other's value until that one [writes it out](Store::write_out). `FLUSHALL` is
+//! one change, after which a store applies again what the author [had not seen](Recent::allow_flush).
 //!
 //! A new site receives a [snapshot](Store::snapshot_head) and then frames.
 //!
 //! # Restarts
 //!
-//! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it. The site replaces
-//! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its directory
-//! could have been copied, and increments that both copies had folded would count twice once the sites are linked. Each incarnation of
-//! such a site adds 17 bytes to the counters that it increments.
+//! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it.
+//! The site replaces the sums of its earlier incarnations by one, as soon as all members have them. A site
+//! without others cannot do that: its directory could have been copied, and increments that both copies had
+//! folded would count twice once the sites are linked. Each incarnation of such a site adds 17 bytes to the
+//! counters that it increments.
 //!
 //! # Code map
 //!
-//! The modules are layers, and each imports only those above it in this list. A directory lists its files in its `mod.rs`.
+//! The modules are layers, and each imports only those above it in this list. Each `mod.rs` lists its files.
 //!
-//! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact decimals, the numbers of
-//!   formats, and the stored names of keys.
+//! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact
+//!   decimals, the numbers of formats, and the stored names of keys.
 //! - `causal/`: who made a change, and what its author had seen. `collections/`: compact containers.
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
-//! - `store/`: [`Store`] and its parts. It makes and receives changes. `revisions.rs`: metadata that shards share.
-//! - `types/*/writes.rs`, `types/*/commands.rs`: the commands of each data type. `generic/`: those for keys of any type.
-//! - `command/`: the table of commands. `blocking.rs`: what a blocked client waits for. `script/`: scripts in Lua.
-//! - `execute.rs`: the entry for a command. `replay/`: the commands of a Redis. `digest.rs`: comparing a key between sites.
+//! - `store/`: [`Store`] and its parts. It makes changes. `revisions.rs`: metadata that shards share.
+//! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
+//! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
+//! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
 //!
-//! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands. `store/tests.rs` checks random
-//! executions of three sites against a specification of counters.
+//! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
+//! `store/tests.rs` checks random executions of three sites against a specification of counters.
 
 mod blocking;
 mod causal;

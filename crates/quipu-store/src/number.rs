@@ -23,7 +23,7 @@ const LONGEST: usize = 5119;
 /// Maximum number of bits before the decimal point, as in Redis. The largest number is about 1.2 · 10^4932.
 const BITS: u64 = 16_384;
 
-/// Range of positions of the first digit that is not 0, relative to the decimal point. Redis refuses numbers outside.
+/// Range of positions of the first nonzero digit, relative to the decimal point. Redis refuses others.
 const FIRST: std::ops::RangeInclusive<i64> = -4950..=4933;
 
 /// A decimal with 17 places. Sums are exact, so they do not depend on the order of additions.
@@ -162,8 +162,8 @@ impl Number {
         }
     }
 
-    /// Parses a number such as `-12.5`, `1.25e3` or `0x1p3`, and rounds it to 17 decimal places. Returns `None` if Redis
-    /// refuses the text.
+    /// Parses a number such as `-12.5`, `1.25e3` or `0x1p3`, and rounds it to 17 decimal places. Returns
+    /// `None` if Redis refuses the text.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok().filter(|text| text.len() <= LONGEST)?;
         let (is_negative, text) = match text.strip_prefix('-') {
@@ -217,7 +217,7 @@ impl Number {
     }
 }
 
-/// Splits a number into the digits before the point, those after it, and the exponent, which follows one of the `markers`.
+/// Splits a number into its integer and fractional digits, and the exponent, which follows one of `markers`.
 fn split(text: &str, markers: [char; 2]) -> Option<(&str, &str, i32)> {
     let (mantissa, exponent) = match text.split_once(markers) {
         Some((mantissa, exponent)) => (mantissa, exponent.parse().ok()?),
@@ -253,7 +253,7 @@ fn parse_decimal(text: &str) -> Option<Number> {
     Some(Number::of_large(units.into()))
 }
 
-/// Returns the inverse of an odd number modulo 2^64. Each step doubles the number of right bits, of which there are three at first.
+/// Returns the inverse of an odd number modulo 2^64. Each step doubles the correct bits, from three.
 const fn inverse(odd: u64) -> u64 {
     let mut inverse = odd;
     let mut bits = 3;
@@ -269,7 +269,7 @@ fn count(digits: usize) -> i64 {
     i64::try_from(digits).unwrap_or(i64::MAX)
 }
 
-/// Moves up to 38 digits to the left by some places, or to the right, and then rounds. The result has at most 38 digits.
+/// Moves up to 38 digits to the left by some places, or right, and rounds. The result has at most 38 digits.
 fn moved(digits: u128, places: i64) -> u128 {
     let power = |places: i64| u32::try_from(places).ok().and_then(|places| 10_u128.checked_pow(places));
     match power(places.abs()) {
@@ -302,7 +302,7 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
     Some(Number::of_large(units.into()))
 }
 
-/// Parses an integer as Redis does. A leading `+`, leading zeros and spaces are errors, so each integer has one
+/// Parses an integer like Redis. A leading `+`, leading zeros and spaces are errors, so each has one
 /// spelling.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);

@@ -1,8 +1,8 @@
 //! Sorting and collecting with little machine code.
 //!
-//! The standard sorts are compiled again for each element type and each comparison, at about 7 kB a copy. `collect` into a
-//! B-tree includes such a copy. The functions here share one, which shortens the build. They are for short slices and rare
-//! work: on long slices, the standard sorts are faster.
+//! The standard sorts are compiled again for each element type and each comparison, at about 7 kB a copy.
+//! `collect` into a B-tree includes such a copy. The functions here share one, which shortens the build. They
+//! are for short slices and rare work: on long slices, the standard sorts are faster.
 
 use std::cmp::Ordering;
 
@@ -46,7 +46,7 @@ fn sorted_indexes(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec
     order
 }
 
-/// Moves the item at `order[index]` to `index`, for all indexes. It follows each cycle of the permutation once.
+/// Moves the item at `order[index]` to `index`, for all indexes. It follows each cycle once.
 fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for first in 0..order.len() {
         let mut at = first;

@@ -1,8 +1,8 @@
 //! Users and functions in the store of one range, which must agree with the stores of the other ranges.
 //!
-//! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore also leaves a
-//! *revision* in the reserved key: the time, and the value or its absence. A server gives the latest revision to all its ranges.
-//! The time is a part of the revision's name, so that an older one never overwrites a newer one.
+//! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore
+//! also leaves a *revision* in the reserved key: the time, and the value or its absence. A server gives the
+//! latest revision to all its ranges. A revision's name has its time, so an older one never overwrites it.
 //!
 //! Imports: `ordered`, `store`.
 
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use crate::store::Store;
 
-/// The fields of the reserved key that hold revisions begin with this. The time and the name of the changed field follow.
+/// The prefix of revisions in the reserved key. The time and the name of the changed field follow.
 const REVISION: &[u8] = b"\0revision ";
 
 /// The first format whose releases write revisions.

@@ -10,7 +10,7 @@ const SIMILAR: u64 = 60_000;
 /// Number of entries that are compared with a new event.
 const COMPARED: usize = 10;
 
-/// Longer names of users, keys and channels are truncated, in bytes. Clients choose them, even without a password.
+/// The length at which names of users, keys and channels are cut. Clients choose them, even before login.
 const MAX_NAME: usize = 4096;
 
 /// The latest denials, newest first.
@@ -40,7 +40,7 @@ impl DenialLog {
         self.entries.clear();
     }
 
-    /// Notes that a user was not allowed to do something. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
+    /// Notes a denial. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
     pub(crate) fn note(
         &mut self,
         user: &str,

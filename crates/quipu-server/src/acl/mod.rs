@@ -1,9 +1,9 @@
 //! Users and their permissions, as in Redis 7.0.
 //!
-//! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the fields when they change.
-//! Of the user `default`, a site adds its own password (`--requirepass`).
+//! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the
+//! fields when they change. Of the user `default`, a site adds its own password (`--requirepass`).
 //!
-//! - `user.rs`: passwords and rules. `selector.rs`: one set of permissions. `catalog.rs`: the commands that rules can name.
+//! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file. `log.rs`: the latest denials.
 //!
 //! Imports: `cluster`, `config`, `net`, `slots`, `small_map`.

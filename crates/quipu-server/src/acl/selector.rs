@@ -1,4 +1,4 @@
-//! A set of permissions: commands, keys and channels. A user has one or more, and a command must be allowed by one of them.
+//! A set of permissions: commands, keys and channels. A user has one or more, and one must allow a command.
 
 use std::cmp::Reverse;
 
@@ -62,8 +62,8 @@ pub(super) struct Selector {
     channels: Option<Vec<String>>,
 }
 
-/// The reason for which a command is not allowed, with the position of the argument that it is about. The later ones are reported if several
-/// selectors refuse a command.
+/// The reason for which a command is not allowed, with the position of the argument that it is about. The
+/// later ones are reported if several selectors refuse a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Denial {
     Command,
@@ -138,7 +138,7 @@ impl Selector {
         self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(is_all))
     }
 
-    /// Returns true if a channel is allowed, or a pattern of channels, which must be one of those of the selector.
+    /// Returns true if a channel is allowed, or a pattern of channels, which the selector must list.
     pub(super) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         let fits = |pattern: &String| {
             if is_pattern { pattern.as_bytes() == name } else { quipu_store::fits(pattern.as_bytes(), name) }
@@ -232,7 +232,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the categories that fit best.
+    /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the best categories.
     pub(super) fn command_rules(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
         let (all, sign) = if has_future { ("+@all", '-') } else { ("-@all", '+') };

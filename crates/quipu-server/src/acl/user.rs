@@ -54,7 +54,7 @@ impl User {
         Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new(catalog) }
     }
 
-    /// Gives a user without a password those of the site. If there are none, only a local server lets the user in.
+    /// Gives a user without a password those of the site. Without any, only a local server admits it.
     pub(super) fn require_any_of<'a>(&mut self, passwords: impl Iterator<Item = &'a String>, is_local: bool) {
         if self.needs_no_password {
             self.passwords = passwords.map(|password| hash(password.as_bytes())).collect();

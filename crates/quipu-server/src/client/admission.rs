@@ -91,7 +91,7 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
     Ok(())
 }
 
-/// Returns true if a command waits for the end of a pause, for the disk, for the right time, or until there is room for what it needs.
+/// Returns true if a command waits for a pause to end, the disk, the right time, or free memory.
 #[cold]
 fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
     let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
@@ -141,7 +141,7 @@ fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) 
         || args.iter().any(|arg| is_publish(arg.as_ref()))
 }
 
-/// Waits until a throttled command should be tried again. A queue either drains or stalls, and each tick notices the latter.
+/// Waits to retry a throttled command. A queue either drains or stalls, and each tick notices the latter.
 pub(super) async fn wait_for_room(server: &ServerHandle) {
     let pressure = || server.borrow().global.broker.congestion().pressure();
     if pressure().is_overloaded_elsewhere && !pressure().is_full {

@@ -28,14 +28,14 @@ use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
 use crate::status::prometheus;
 use crate::tasks::{POLL_INTERVAL, isolate};
 
-/// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
-/// given the password does not read its replies.
+/// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds
+/// while a client that has not given the password does not read its replies.
 const MAX_READ_AHEAD: usize = 1 << 20;
 
 /// Initial size of the buffer for input. It grows with longer commands and pipelines.
 const INITIAL_INPUT: usize = 4 << 10;
 
-/// Longest command, and most input that is read while a client does not read its replies. In bytes, as in Redis.
+/// Longest command, and most input read while a client reads no replies. In bytes, as in Redis.
 const MAX_COMMAND: usize = 1 << 30;
 
 /// Time in which a connection beyond `maxclients` must turn out to be that of a site.
@@ -44,8 +44,8 @@ const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
 
-/// Time without input after which a connection is closed. Input that meets a closed socket resets the connection, and the replies
-/// that the operating system has not sent yet are lost.
+/// Time without input after which a connection is closed. Input that meets a closed socket resets the
+/// connection, and the replies that the operating system has not sent yet are lost.
 const LINGER: Duration = Duration::from_millis(50);
 
 /// The reason for which a connection is no longer read.
@@ -191,7 +191,7 @@ impl<'a> Connection<'a> {
         Ok(ConnectionEnd::Left)
     }
 
-    /// Hands over a message and those that wait behind it. Returns false if they exceed the client's output limit.
+    /// Hands over a message and those behind it. Returns false if they exceed the client's output limit.
     fn deliver(&mut self, message: &Push) -> bool {
         let session = &mut *self.session;
         let limit = session.client().reply_limit(self.server.borrow().global.config.max_memory);
@@ -205,8 +205,8 @@ impl<'a> Connection<'a> {
         true
     }
 
-    /// Executes all complete commands in the input. Returns the length of input that the next command needs, or `None` if
-    /// the connection ends.
+    /// Executes all complete commands in the input. Returns the length of input that the next command needs,
+    /// or `None` if the connection ends.
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
         let now = self.set_time()?;
         self.session.client().note_input(now);
@@ -272,7 +272,7 @@ impl<'a> Connection<'a> {
         Ok(shard.site.store.now())
     }
 
-    /// Waits until everything was sent. Keeps reading if the client does not read: it may write a whole pipeline first.
+    /// Sends everything. Keeps reading if the client does not: it may write a whole pipeline first.
     async fn send_all(&mut self) -> io::Result<()> {
         self.outgoing.released().await;
         if self.outgoing.is_done() {
@@ -316,7 +316,7 @@ impl<'a> Connection<'a> {
         Ok(self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block))
     }
 
-    /// Waits until a condition holds, the time is over or `CLIENT UNBLOCK` ends it. Fails if the client disconnects.
+    /// Waits for a condition, the timeout or `CLIENT UNBLOCK`. Fails if the client disconnects.
     async fn wait(&mut self, shard: &ShardHandle, wait_for: &WaitFor, millis: u64) -> io::Result<Block> {
         let client = self.session.client();
         let Ok((mut confirmed, mut progress)) =
@@ -365,7 +365,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Sends the remaining replies and messages of a connection that a stop closes. Further input is discarded.
+    /// Sends the remaining replies and messages before a shutdown. Further input is discarded.
     async fn flush(&mut self) {
         let Self { session, outgoing, input: InputBuffer { reader, .. }, .. } = self;
         let replies = async {
@@ -395,7 +395,7 @@ struct InputBuffer<'a> {
 }
 
 impl InputBuffer<'_> {
-    /// Reads once. A large buffer grows towards the size `needed` in smaller steps than a `Vec` takes by itself.
+    /// Reads once. A large buffer grows towards `needed` in smaller steps than a `Vec` takes.
     async fn read(&mut self, needed: usize) -> io::Result<usize> {
         let length = self.bytes.len();
         if length == self.bytes.capacity() && length >= MAX_READ_AHEAD {

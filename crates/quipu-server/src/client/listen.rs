@@ -15,8 +15,8 @@ use crate::{Config, StartError};
 /// Number of further ports that are tried if the requested one is in use.
 const PORTS: u16 = 100;
 
-/// Listens on all addresses. Returns the listeners, each with true if it accepts only encrypted connections, and the port
-/// at which other sites reach this one.
+/// Listens on all addresses. Returns the listeners, each with true if it accepts only encrypted connections,
+/// and the port at which other sites reach this one.
 pub(crate) async fn listen(config: &Config) -> Result<(Vec<(TcpListener, bool)>, u16), StartError> {
     let mut all = Vec::new();
     if let Some(port) = config.tls.port {

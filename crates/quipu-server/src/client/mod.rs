@@ -1,13 +1,13 @@
 //! The way of a client's command, in order:
 //!
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
-//! 2. `pipeline.rs` parses the input, and passes each command to the client's `session.rs`, which can queue it in a `transaction.rs`.
+//! 2. `pipeline.rs` parses commands for `session.rs`, which can queue them (`transaction.rs`).
 //! 3. `admission.rs` refuses or delays it. `fan_out.rs` chooses its shards.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes.
 //!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`, `registry`,
-//! `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
+//! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`,
+//! `registry`, `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
 
 mod admission;
 pub(crate) mod commands;

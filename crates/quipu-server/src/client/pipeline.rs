@@ -113,7 +113,7 @@ fn read_ahead<'a>(
     }
 }
 
-/// Executes a line of text, or stops at input that is no complete command. Returns the length of what was executed.
+/// Executes a line of text, or stops at input that is no complete command. Returns the length used.
 #[inline(never)]
 fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized()) {

@@ -457,8 +457,8 @@ impl Session {
         self.client.buffers.set(Buffer::Subscriptions, self.subscriptions.bytes());
     }
 
-    /// Writes the messages that wait for the client. This happens before each command: a client that has just unsubscribed
-    /// or called `RESET` would take a later message for a reply.
+    /// Writes the messages that wait for the client. This happens before each command: a client that has just
+    /// unsubscribed or called `RESET` would take a later message for a reply.
     #[inline]
     pub(super) fn deliver_waiting(&mut self) {
         while self.client.buffers.has_messages()

@@ -46,7 +46,7 @@ impl WaitFor {
         }
     }
 
-    /// Returns true if the condition holds and there is something to reply with. A wait for an element can end without one.
+    /// Returns true if the condition holds and there is a reply. A wait for an element can end without one.
     pub(super) fn has_reply(&self, shard: &Shard, global: &Global) -> bool {
         let is_empty = |number| shard.requests.answer(number) == Some(&Outcome::Reply(Vec::new()));
         self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
@@ -57,7 +57,7 @@ impl WaitFor {
         !matches!(self, Self::Answer { .. })
     }
 
-    /// Ends a wait for an element whose time is over. Returns true if the home may just have taken one for it.
+    /// Ends a wait for an element that has timed out. True if the home may just have taken one for it.
     pub(super) fn has_late_answer(&self, shard: &mut Shard) -> bool {
         let is_late = matches!(self, Self::Element(number) if shard.requests.answer(*number).is_none() && shard.site.end_waiting(*number));
         if is_late {

@@ -12,7 +12,7 @@ pub(crate) struct Holder {
     #[serde(default)]
     pub(crate) tls_port: Option<u16>,
     pub(crate) ranges: Vec<u16>,
-    /// All its ranges, including those whose clients it redirects, because it lacks changes or is releasing them.
+    /// All its ranges, including those whose clients it redirects: it lacks changes or is releasing them.
     #[serde(default)]
     pub(crate) held: Vec<u16>,
     /// The number of ranges that the server knows.

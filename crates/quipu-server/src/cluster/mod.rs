@@ -1,7 +1,7 @@
 //! Sharding, as in Redis Cluster.
 //!
-//! The name of a key decides its slot, and the slots are divided into ranges. Each range is a keyspace of its own, with its own sites,
-//! homes and WAL. A server holds some ranges, each as a shard, and redirects clients with other keys.
+//! The name of a key decides its slot, and the slots are divided into ranges. Each has its own keyspace,
+//! sites, homes and WAL. A server holds some ranges, each as a shard, and redirects clients with other keys.
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections.
 //!
@@ -29,14 +29,14 @@ pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Holders,
-    /// The time at which this server last received its own announcement. Without that, the silence of others proves nothing.
+    /// The last time that its own announcement arrived. Without that, the silence of others proves nothing.
     echo: u64,
     /// The ranges that this server should hold.
     wanted: BTreeSet<u16>,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range that this server is releasing. It accepts no write even if the other server disappears, because its directory is
-    /// about to be removed.
+    /// The range that this server is releasing. It accepts no write even if the other server disappears,
+    /// because its directory is about to be removed.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,

@@ -1,7 +1,7 @@
-//! The ranges of each process after moves, which a restart must not undo: nobody would hold a range that had come here.
+//! The ranges of each process after moves, which a restart must not undo: nobody would hold a moved range.
 //!
-//! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those that one of them holds now. It
-//! counts while the flags are the same.
+//! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those
+//! that one of them holds now. It counts while the flags are the same.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -1,6 +1,6 @@
 //! The configuration of a server.
 //!
-//! `network.rs` has the settings of TLS, HTTP and the shared log, and `holding.rs` the ranges that each process holds.
+//! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges.
 //!
 //! Imports: `error`, `logging`, `slots`.
 
@@ -25,7 +25,7 @@ use network::{Http, SharedLog, Tls};
 /// Settings of a server.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The site's name, which no other site may have. `None` takes the name in the data directory, or a new one.
+    /// The site's unique name. `None` takes the name in the data directory, or a new one.
     pub site: Option<String>,
     /// Addresses to listen on.
     pub bind: Vec<IpAddr>,
@@ -65,12 +65,12 @@ pub struct Config {
     pub remember_ids: u64,
     /// True if the site leaves the cluster of its directory and founds a new one.
     pub alone: bool,
-    /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
+    /// True if the directory is a copy whose original is retired: the site keeps its parts of stocks.
     pub has_moved: bool,
     /// The treatment of the site that has used the directory under another name.
     pub previous_site: PreviousSite,
-    /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high after content
-    /// was removed.
+    /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high
+    /// after content was removed.
     pub allocated: Option<fn() -> u64>,
     /// Password and secret as releases with format 4 read them.
     pub legacy: LegacyCredentials,
@@ -96,12 +96,12 @@ pub type WriteSettings = fn(&Path, &[(String, String)]) -> io::Result<()>;
 pub struct SettingsFile {
     /// The path.
     pub path: PathBuf,
-    /// Changes these settings in the file, and nothing else. Settings have the names and values of `CONFIG GET`.
+    /// Changes only these settings in the file. Settings have the names and values of `CONFIG GET`.
     pub write: WriteSettings,
 }
 
-/// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value. They are still
-/// accepted, so that sites that share a file stay linked while they are upgraded. `None` if there is no difference.
+/// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value.
+/// They are still accepted, so that sites that share a file stay linked in an upgrade. `None` if equal.
 #[derive(Clone, Debug, Default)]
 pub struct LegacyCredentials {
     /// The password of clients.
@@ -127,8 +127,8 @@ pub enum PreviousSite {
 pub enum Fsync {
     /// Replies wait until the disk has the changes. One sync serves all clients of a turn.
     Always,
-    /// Replies wait until the operating system has the changes, which are on disk a second later. A power failure can
-    /// lose changes of the last second that no other site had.
+    /// Replies wait until the operating system has the changes, which are on disk a second later. A power
+    /// failure can lose changes of the last second that no other site had.
     Everysec,
     /// Replies wait until the operating system has the changes. It decides when they are on disk.
     No,
@@ -200,7 +200,7 @@ impl Config {
         self.shared_log.as_ref().is_some_and(|shared_log| shared_log.only_reads)
     }
 
-    /// Returns true if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
+    /// Returns true if the TLS port is the only one. As in Redis, the ordinary port is then 0.
     pub const fn has_only_tls(&self) -> bool {
         self.tls.port.is_some() && self.port == 0 && !self.or_next_port
     }

@@ -9,8 +9,7 @@ use quipu_site::ON_SHARED_LOG;
 /// Settings of encrypted connections. They have the names of Redis.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
-    /// A port that accepts only encrypted connections. Without it, the ordinary port accepts them, too, if there is a
-    /// certificate.
+    /// A port only for TLS. Without it, the ordinary port accepts TLS if there is a certificate.
     pub port: Option<u16>,
     /// The server's certificate, followed by the intermediate ones.
     pub cert_file: Option<PathBuf>,
@@ -84,7 +83,7 @@ impl Http {
 /// The settings of the shared log.
 #[derive(Clone, Debug, Default)]
 pub struct SharedLog {
-    /// The addresses of NATS servers, such as `nats://localhost:4222`. The path of the first one is the name of the shared log.
+    /// NATS addresses, such as `nats://localhost:4222`. The path of the first one names the shared log.
     pub address: String,
     /// The file with the credentials for NATS.
     pub credentials: Option<PathBuf>,
@@ -93,8 +92,8 @@ pub struct SharedLog {
 }
 
 impl SharedLog {
-    /// Returns the address under which the members of the cluster know a site. It has also the one for connections, because a
-    /// cluster can change between these and the shared log. Nobody knows a server that only reads.
+    /// Returns the address under which the members of the cluster know a site. It has also the one for
+    /// connections, because a cluster can change between these and the shared log. Read replicas have none.
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
         if self.only_reads { ON_SHARED_LOG.to_owned() } else { format!("{ON_SHARED_LOG}{direct}/{site}") }
     }

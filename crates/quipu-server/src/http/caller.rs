@@ -1,5 +1,5 @@
-//! A client without a socket. It runs the requests of one connection like the commands of any other client: replies wait for
-//! the WAL, and commands run at their homes.
+//! A client without a socket. It runs the requests of one connection like the commands of any other client:
+//! replies wait for the WAL, and commands run at their homes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,14 +21,14 @@ use crate::server::Server;
 use crate::server::handle::ServerHandle;
 use crate::tasks::Boxed;
 
-/// The memory that the conversion of replies to JSON may take: twice the limit of the replies, within these bounds.
+/// The memory for converting replies to JSON: twice the limit of the replies, within these bounds.
 const MIN_CONVERSION: usize = 1 << 20;
 const MAX_CONVERSION: usize = 512 << 20;
 
 /// Work for the client. Only the closure changes threads, so its future need not be `Send`.
 type Job = Box<dyn for<'a> FnOnce(&'a mut HttpClient) -> Boxed<'a, ()> + Send>;
 
-/// The handle with which requests reach their client. If that client is gone, its connection has ended, and nobody reads the response.
+/// The handle from requests to their client. If that client is gone, nobody reads the response.
 #[derive(Clone)]
 pub(super) struct CallerHandle(mpsc::Sender<Job>);
 
@@ -83,7 +83,7 @@ impl HttpClient {
         }
     }
 
-    /// Begins a request with a new session, and executes `auth` unless it is empty. Returns true if no password was needed.
+    /// Resets the session, and executes `auth` unless it is empty. Returns true if no password was needed.
     pub(super) async fn log_in(&mut self, auth: Vec<u8>) -> Result<bool, Problem> {
         self.session.reset(&mut self.server.borrow_mut());
         self.session.out().is_resp3 = true;

@@ -1,6 +1,6 @@
-//! The endpoints of counters, strings, hashes, sets, leaderboards (sorted sets, with the highest score first) and stocks.
+//! The endpoints of counters, strings, hashes, sets, leaderboards (sorted sets, highest first) and stocks.
 //!
-//! The names and doc comments of the structs are a part of the API: `/openapi.json` and the errors about input show them.
+//! The names and doc comments of the structs are API: `/openapi.json` and input errors show them.
 
 use axum::http::{Method, StatusCode};
 use schemars::JsonSchema;

@@ -1,4 +1,4 @@
-//! Endpoints and their requests. The router and the OpenAPI description are made from one list, so neither can lack one.
+//! Endpoints and their requests. The router and the OpenAPI description come from one list, so they agree.
 
 use std::pin::Pin;
 use std::sync::Arc;

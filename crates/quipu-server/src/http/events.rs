@@ -1,7 +1,7 @@
 //! `/v1/events`: the values of keys, and each change (server-sent events).
 //!
-//! Only the names of changed keys wait for a slow reader. Their values are read when they can be sent, so a reader that lags
-//! misses intermediate values and no final one.
+//! Only the names of changed keys wait for a slow reader. Their values are read when they can be sent, so a
+//! reader that lags misses intermediate values and no final one.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -27,13 +27,13 @@ use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::buffers::Buffer;
 use crate::registry::client::Push;
 
-/// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
+/// Maximum bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
 const MAX_BACKLOG: usize = 8 << 20;
 
 /// Bytes that a waiting name takes beside its length.
 const KEY_OVERHEAD: usize = 64;
 
-/// Time after which a keepalive comment follows the last event. Many proxies close a silent connection after a minute.
+/// Time from the last event to a keepalive comment. Many proxies close a silent connection after a minute.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Maximum number of entries of a large value that an event shows.
@@ -71,9 +71,11 @@ fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Event {
     key: Text,
-    /// `string` (also for counters), `hash`, `set`, `zset` (a leaderboard), `list`, another type, or `none` for a missing key.
+    /// `string` (also for counters), `hash`, `set`, `zset` (a leaderboard), `list`, another type, or `none`
+    /// for a missing key.
     r#type: Text,
-    /// The value, or about 1000 entries of a larger one. Null for a missing key, and for types without a form in JSON.
+    /// The value, or about 1000 entries of a larger one. Null for a missing key, and for types without a form
+    /// in JSON.
     value: Value,
 }
 
@@ -210,7 +212,7 @@ impl Watch {
         }
     }
 
-    /// Queues the keys that have changed. Returns false if the reader must begin anew, because all keys may be gone.
+    /// Queues the changed keys. Returns false if the reader must begin anew, because all keys may be gone.
     fn enqueue(&self, message: Push, backlog: &mut Unsent) -> bool {
         let Push::Stale { keys, .. } = message else { return true };
         let Some(keys) = keys else {

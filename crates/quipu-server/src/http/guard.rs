@@ -1,8 +1,8 @@
 //! The checks before a request is served: pages of other origins, and the password.
 //!
-//! A browser sends requests for any page that it shows. It names the page's origin, except in a GET request of the same
-//! origin. A page can make its own host name lead to this server (DNS rebinding), so without a password only addresses and
-//! `localhost` are accepted as the server's name.
+//! A browser sends requests for any page that it shows. It names the page's origin, except in a GET request
+//! of the same origin. A page can make its own host name lead to this server (DNS rebinding), so without a
+//! password only addresses and `localhost` are accepted as the server's name.
 
 use std::net::IpAddr;
 
@@ -119,7 +119,7 @@ fn is_safe(host: &str) -> bool {
     name == "localhost" || name.ends_with(".localhost") || address.parse::<IpAddr>().is_ok()
 }
 
-/// Returns the command that logs in as a header says: `Bearer PASSWORD`, or `Basic` with a user and a password.
+/// Returns the login command for a header: `Bearer PASSWORD`, or `Basic` with a user and a password.
 fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
     let invalid = || {
         let detail = "the header `Authorization` is neither `Bearer PASSWORD` nor Basic authentication";

@@ -1,9 +1,9 @@
 //! `--http`: JSON over HTTP for programs without a client of Redis.
 //!
-//! Each connection has a [client](caller) of its own in the server, which runs what its requests ask for. `axum` needs futures
-//! that can change threads, and the store cannot, so requests reach that client by a channel.
+//! Each connection has a [client](caller) of its own in the server, which runs its requests. `axum` needs
+//! futures that can change threads, and the store cannot, so requests reach that client by a channel.
 //!
-//! - `caller.rs`: the client of one connection. `guard.rs`: checks before a request. `timeouts.rs`: slow clients.
+//! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: endpoints and their requests. `json.rs`, `problem.rs`: replies and errors as JSON.
 //! - `data_types.rs`, `commands.rs`, `events.rs`, `status.rs`, `openapi.rs`: the endpoints.
 //!
@@ -75,8 +75,7 @@ fn endpoints() -> Vec<Endpoint> {
     all
 }
 
-/// Listens on the addresses. Also returns a line about each for the operator. `has_tls` is true if
-/// there is a certificate.
+/// Listens on the addresses. Also returns a log line for each. `has_tls` is true if there is a certificate.
 pub(crate) async fn listen(
     http: &Http,
     has_tls: bool,
@@ -176,7 +175,7 @@ impl HttpListener {
     }
 }
 
-/// Serves a router on this thread, without TLS or a login, until the process ends. The listener must be non-blocking.
+/// Serves a router on this thread, without TLS or a login, for ever. The listener must not block.
 ///
 /// Unlike `axum::serve`, this reuses the server's copy of `hyper`, which is generic and large.
 ///
@@ -202,7 +201,7 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
 
 type Responding = Boxed<'static, Result<Response<Body>, Infallible>>;
 
-/// Answers the requests of one connection until it ends, or the head of the next request takes longer than `timeout`.
+/// Answers the requests of one connection until it ends, or the next request's head exceeds `timeout`.
 async fn converse(
     reader: ReadEnd,
     writer: TimedWriter<'_>,

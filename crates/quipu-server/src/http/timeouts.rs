@@ -81,7 +81,7 @@ fn count_values(json: &[u8]) -> usize {
     count
 }
 
-/// The sending half of a connection. It fails if the client reads nothing for too long, and counts down the client's output.
+/// The sending half of a connection. It fails if the client stops reading, and counts down its output.
 pub(super) struct TimedWriter<'a> {
     socket: WriteEnd,
     buffers: &'a Buffers,

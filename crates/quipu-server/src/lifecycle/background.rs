@@ -1,4 +1,4 @@
-//! The background tasks of the server and of each shard. Those of a shard end when it moves to another server.
+//! The background tasks of the server and of each shard. Those of a shard end when it moves away.
 
 use std::io;
 use std::rc::Rc;
@@ -22,10 +22,10 @@ use crate::tasks::{TICK, essential, spawn};
 /// A commit follows when clients were served this many times in a row without sending a command.
 const QUIET_YIELDS: usize = 2;
 
-/// The maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
+/// Maximum rounds of clients between a change and its commit. Larger frames cost less for each change.
 const MAX_YIELDS: usize = 16;
 
-/// The number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
+/// The most commands that a commit waits for. Even larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
 /// The size of the chunks in which the data is written; clients are served between them.
@@ -109,7 +109,7 @@ async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 
 async fn tick_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut ticks = tokio::time::interval(TICK);
-    // After a long tick, others would follow at once, and clients and links would have to wait for all of them.
+    // After a long tick, others would follow at once, and clients and links would wait for all of them.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -136,7 +136,7 @@ async fn catch_up(shard: &ShardHandle) {
     }
 }
 
-/// Releases a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
+/// Releases a range that another server holds. If that cannot get the latest changes, it stays for a retry.
 async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;

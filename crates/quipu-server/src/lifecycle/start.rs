@@ -35,7 +35,7 @@ pub(crate) struct OpenedShard {
     pub(crate) has_open_metrics: bool,
 }
 
-/// Reads all shards with which the server begins, and adds messages for the operator to `notes`. Returns `None` if there are none.
+/// Reads the initial shards, and adds operator messages to `notes`. Returns `None` if there are none.
 pub(crate) fn open_all(
     config: &Config,
     port: u16,

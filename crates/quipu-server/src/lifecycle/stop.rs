@@ -1,6 +1,6 @@
 //! The end of a server.
 //!
-//! A clean stop pauses writes, drains the open requests, passes its homes and changes on, and sends the remaining replies.
+//! A clean stop pauses writes, drains requests, passes its homes and changes on, and sends the last replies.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -27,7 +27,7 @@ use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 /// The longest time that a stop waits for the results of its requests.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The timeout for results while their homes are not linked. A link that has just ended can begin again meanwhile.
+/// The timeout for results while their homes are not linked. A broken link can return meanwhile.
 const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest time that a stop waits until the linked sites have its changes.
@@ -36,7 +36,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the shared log.
+/// A stop's timeout for a script, departing clients, the site that takes its stocks, and the shared log.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time without a command after which no client is left.
@@ -52,8 +52,8 @@ const UNDRAINED: &str = "the next start puts back the elements of pops, but othe
 const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
-/// Recalls the requests of a shard that gets no new ones, and waits until their clients have the results.
-/// The other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
+/// Recalls the requests of a shard that gets no new ones, and waits until their clients have the results. The
+/// other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
 pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
     shard.get()?.site.recall_requests();
     shard.get()?.notify_progress();
@@ -77,8 +77,9 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     Ok(undrained == 0)
 }
 
-/// Moves the homes of a shard to a linked site, and waits until the linked sites and the shared log have all its changes. They can be
-/// results that clients there wait for, or elements that were put back. Returns false if the shared log lacks some.
+/// Moves the homes of a shard to a linked site, and waits until the linked sites and the shared log have all
+/// its changes. They can be results that clients there wait for, or elements that were put back. Returns
+/// false if the shared log lacks some.
 pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let successor = shard.get()?.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
@@ -105,7 +106,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
-/// Sends the clients to other servers that hold the same keys, and waits until they send no more commands. Returns false if they stay.
+/// Redirects the clients to other holders of the keys, and waits for them. Returns false if they stay.
 async fn redirect_clients(server: &ServerHandle) -> bool {
     if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
         return false;
@@ -123,8 +124,8 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
     true
 }
 
-/// Gives the units of all stocks to another site, because nobody could sell them after the end of this one. Returns false if none can
-/// take them yet.
+/// Gives the units of all stocks to another site, because nobody could sell them after the end of this one.
+/// Returns false if none can take them yet.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.store.keys.end() {
@@ -264,7 +265,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
 /// Handles signals from now on. The future ends with the first one that stops the server.
 pub(crate) fn signal() -> impl Future<Output = ()> {
     use tokio::signal::unix::{SignalKind, signal};
-    // Without a handler, a limit on the size of files would end the process. Writes now fail as on a full disk.
+    // Without a handler, a file size limit would end the process. Writes now fail as on a full disk.
     let size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()));
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     async move {

@@ -46,7 +46,7 @@ impl Chunks {
         Ok((bytes.len() == rest).then(|| std::mem::take(partial)))
     }
 
-    /// Keeps only the frame that the next link can resume. A frame would otherwise never cross a link that breaks often.
+    /// Keeps only the frame that the next link can resume. Otherwise it might never cross a flaky link.
     pub(crate) fn interrupt(&mut self) {
         let data = std::mem::take(&mut self.partial[Class::Data as usize]);
         if Message::is_frame(&data) && data.len() > self.interrupted.len() {

@@ -1,7 +1,7 @@
 //! The state of the links to other sites, without sockets. `replication` moves the bytes.
 //!
 //! - `state.rs`: one link. `subscribers.rs`: the subscribers at its other end.
-//! - `queues.rs`: traffic classes and chunks. `chunks.rs`: their reassembly. `window.rs`: the bytes in flight.
+//! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 //!
 //! Imports: `clock`, `logging`, `net`, `pubsub`.
 

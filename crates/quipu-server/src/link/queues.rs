@@ -1,4 +1,4 @@
-//! The messages that wait for a link: one queue for each traffic class. The classes take turns, and large messages go in chunks.
+//! A link's queues, one for each traffic class. The classes take turns, and large messages go in chunks.
 
 use std::collections::VecDeque;
 use std::io;
@@ -38,7 +38,7 @@ pub(crate) struct SendQueues {
     sends_whole: bool,
     /// The beginning of a frame that the other end has in part, and the length of that part.
     resume: Option<(Vec<u8>, usize)>,
-    /// The Pub/Sub messages in flight, each with the link's position after it. Their memory still counts for their queue.
+    /// The Pub/Sub messages in flight, each with its end position. They still count for their queue.
     unacked: VecDeque<(u64, Vec<u8>)>,
 }
 
@@ -83,7 +83,7 @@ impl SendQueues {
         self.resume = usize::try_from(received).ok().map(|received| (prefix.to_vec(), received));
     }
 
-    /// Takes all heartbeats and about `room` bytes of other messages. `position` is the number of bytes sent so far.
+    /// Takes all heartbeats and about `room` bytes of others. `position` counts the bytes sent so far.
     pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
         let mut batch = Vec::new();
         while self.has(Class::Heartbeat) {

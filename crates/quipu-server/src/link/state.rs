@@ -25,8 +25,8 @@ pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The approximate number of bytes that a link is given at a time.
 pub(crate) const BATCH: usize = 256 << 10;
 
-/// The maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link ends, and the next one repeats what
-/// is still needed. Large messages need no such limit, because the site makes them only for an empty queue.
+/// Maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link ends, and the next
+/// one repeats what is still needed. Large messages need no such limit, as they enter only an empty queue.
 const MAX_SMALL: usize = 32 << 20;
 
 /// The memory of the request queue from which periodic messages are skipped, in bytes.
@@ -232,7 +232,7 @@ impl Link {
         has_room
     }
 
-    /// Queues a message of the Pub/Sub class. Subscribers that have missed an earlier one are disconnected before it arrives.
+    /// Queues a Pub/Sub message. Subscribers that missed an earlier one are disconnected before it arrives.
     pub(super) fn push_published(&mut self, message: Vec<u8>) {
         self.push_missed();
         self.queues.push(Class::PubSub, message);
@@ -252,7 +252,7 @@ impl Link {
         }
     }
 
-    /// Returns true if published messages wait, and the site has read something within `timeout` milliseconds.
+    /// Returns true if published messages wait, and the site has read within `timeout` ms.
     pub(crate) fn is_draining(&self, timeout: u64) -> bool {
         self.queues.memory_of(Class::PubSub) > 0 && self.window.stalled_for(steady()) < timeout
     }
@@ -267,7 +267,7 @@ impl Link {
         if self.has_signals { self.window.room(now) } else { usize::MAX }
     }
 
-    /// Returns true if a regular heartbeat is due. Heartbeats ignore the window, so a full one allows no others.
+    /// Returns true if a regular heartbeat is due. Heartbeats bypass the window; a full one allows no others.
     pub(crate) fn needs_heartbeat(&self, now: u64) -> bool {
         Duration::from_millis(now - self.offered) >= HEARTBEAT_INTERVAL
     }
@@ -317,7 +317,7 @@ impl Link {
         Ok((bytes, next))
     }
 
-    /// Notes that the socket has accepted the batch, except for its last `unwritten` bytes. Returns true if that can change the backpressure.
+    /// Notes that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
     pub(crate) fn note_written(&mut self, unwritten: usize) -> bool {
         if unwritten == 0 {
             self.writing = 0;
@@ -343,7 +343,7 @@ impl Link {
         }
     }
 
-    /// Handles a chunk, a signal or a published message of the site `name`. Returns other messages, once they are complete.
+    /// Handles a chunk, a signal or a published message of the site `name`. Returns other complete messages.
     pub(crate) fn receive(
         &mut self,
         name: NodeName,

@@ -25,8 +25,8 @@ type Topic = (bool, Vec<u8>);
 pub(crate) struct Subscribers {
     /// The numbers at the other site.
     theirs: BTreeMap<Topic, u64>,
-    /// The names whose number here has changed, each with true if the other site knows of no subscriber. `None` if that site runs
-    /// an earlier release.
+    /// The names whose number here has changed, each with true if the other site knows of no subscriber.
+    /// `None` if that site runs an earlier release.
     unsent: Option<BTreeMap<Topic, bool>>,
 }
 
@@ -75,7 +75,7 @@ impl Subscribers {
         self.unsent.is_none() || self.receivers_of(channel) > 0
     }
 
-    /// Frees the state that an ended link does not need. The subscribers of a site that `is_gone` miss nothing.
+    /// Frees the state of an ended link. The subscribers of a site that `is_gone` miss nothing.
     pub(crate) fn end(&mut self, is_gone: bool) {
         self.unsent = None;
         if is_gone {

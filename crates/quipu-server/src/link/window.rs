@@ -1,7 +1,7 @@
 //! The limit on unacknowledged bytes.
 //!
-//! Sockets and proxies buffer megabytes, which is many seconds on a slow link. A request cannot overtake those bytes. The window
-//! therefore admits only as much as the link has delivered in the last two round trips plus [`SLACK`].
+//! Sockets and proxies buffer megabytes, which is many seconds on a slow link. A request cannot overtake
+//! those bytes. The window admits only what the link delivered in two round trips plus [`SLACK`].
 
 use std::collections::VecDeque;
 
@@ -79,7 +79,7 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Saturates a link for ten seconds. Returns the share of its bandwidth that is used in percent, and the final queueing delay.
+    /// Saturates a link for ten seconds. Returns its utilization in percent, and the final queueing delay.
     fn saturate(bytes_per_ms: u64, round_trip: usize) -> (u64, u64) {
         let mut window = Window::new(0);
         let mut delivered = vec![0];

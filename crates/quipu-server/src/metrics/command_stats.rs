@@ -9,8 +9,8 @@ use quipu_store::CommandSpec;
 /// The number of a quick command's first calls that are all timed.
 const WARM_UP_CALLS: u64 = 17;
 
-/// After the warm-up, one in so many calls is timed. Reading the clock costs a tenth of a quick command. The number is prime, so that it
-/// does not match the pattern of a client that repeats the same commands.
+/// After the warm-up, one in so many calls is timed. Reading the clock costs a tenth of a quick command. The
+/// number is prime, so that it does not match the pattern of a client that repeats the same commands.
 const SAMPLE_INTERVAL: u64 = 61;
 
 /// The maximum number of error codes that are counted.
@@ -76,7 +76,7 @@ impl CommandStats {
         self.count_other(command) || is_next
     }
 
-    /// Counts a call that does not repeat the latest command. Returns true if it is among the command's first calls.
+    /// Counts a call that does not repeat the latest command. Returns true if it is among its first calls.
     fn count_other(&mut self, command: &'static CommandSpec) -> bool {
         self.settle();
         let calls = self.of(command);
@@ -206,8 +206,8 @@ impl Calls {
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
-    /// Returns how many calls ended within 1, 2, 4 and so on microseconds, from the first of them to all. The number is estimated
-    /// from the timed calls.
+    /// Returns how many calls ended within 1, 2, 4 and so on microseconds, from the first of them to all. The
+    /// number is estimated from the timed calls.
     pub(crate) fn doublings(&self) -> Vec<(i64, u64)> {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {

@@ -47,7 +47,7 @@ pub(crate) struct Latency {
     events: SmallMap<&'static str, LatencyEvent>,
 }
 
-/// The samples of one event: the time in seconds, and the longest duration within that second in milliseconds.
+/// The samples of one event: the second, and the longest duration within it in milliseconds.
 #[derive(Default)]
 pub(crate) struct LatencyEvent {
     samples: VecDeque<(u64, u64)>,

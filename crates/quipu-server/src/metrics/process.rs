@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, getrlimit};
 
-/// Returns the allocated memory in bytes. Without a counting allocator, that is the memory of the process without its files.
+/// Returns the allocated memory in bytes. Without a counting allocator: the process's memory without files.
 pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
     if let Some(allocated) = allocator {
         return allocated();
@@ -11,7 +11,7 @@ pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
     all.saturating_sub(files)
 }
 
-/// Returns the memory that the process takes, and the part of it that belongs to files, such as the program itself.
+/// Returns the memory of the process, and the part of it that belongs to files, such as the program.
 pub(crate) fn resident() -> [u64; 2] {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let mut pages = pages.split(' ').skip(1).map(|pages| pages.parse().unwrap_or(0));
@@ -26,8 +26,8 @@ pub(crate) fn system_memory() -> u64 {
     total.and_then(|kilobytes| kilobytes.parse().ok()).unwrap_or(0) * 1024
 }
 
-/// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its address space. Returns
-/// 0 if the system reports none of them.
+/// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its
+/// address space. Returns 0 if the system reports none of them.
 pub(crate) fn available_memory() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let groups = read("/proc/self/cgroup");
@@ -38,11 +38,11 @@ pub(crate) fn available_memory() -> u64 {
     of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
 }
 
-/// Returns the CPU time of a process or thread in seconds: that of the program, and that of the system for it. Both are 0 if the
-/// system does not report them.
+/// Returns the CPU time of a process or thread in seconds: that of the program, and that of the system for
+/// it. Both are 0 if the system does not report them.
 pub(crate) fn cpu_time(of: &str) -> [f64; 2] {
     let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
-    // The program's name comes first, can contain spaces, and ends with a bracket. Times are in hundredths of a second.
+    // The program's name comes first, can contain spaces, and ends with a bracket. Times are in centiseconds.
     let fields: Vec<&str> = status.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u32>().ok()).unwrap_or(0);
     [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_store::Output;
 
-/// The maximum number of arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
+/// The most arguments that are kept of a slow command, and most bytes of each argument, as in Redis.
 const MAX_ARGS: usize = 32;
 
 const MAX_ARG_BYTES: usize = 128;

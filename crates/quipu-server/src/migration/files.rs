@@ -18,7 +18,7 @@ type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 /// The result of a step. An error without a reason is an interruption.
 type ImportStep<T = ()> = Result<T, Option<ImportError>>;
 
-/// Imports files, and directories with their manifest. A file that has only commands continues the one before it.
+/// Imports files, and directories with their manifest. A file with only commands continues the one before it.
 pub fn import_files(
     import: &mut Import,
     paths: &[PathBuf],
@@ -80,7 +80,8 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(listed.iter().map(|file| path.join(file)).collect())
 }
 
-/// Returns the files of a manifest, the base first. A line has names before values: `file appendonly.aof.1.incr.aof seq 1 type i`.
+/// Returns the files of a manifest, the base first. A line has names before values:
+/// `file appendonly.aof.1.incr.aof seq 1 type i`.
 fn listed(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
     for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {

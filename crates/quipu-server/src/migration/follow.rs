@@ -1,7 +1,8 @@
 //! `REPLICAOF`: this site follows a running Redis.
 //!
-//! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of the content, and then executes
-//! the commands that the Redis sends. After a lost link it goes on where it was, if the Redis still has what came after.
+//! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of
+//! the content, and then executes the commands that the Redis sends. After a lost link it goes on where it
+//! was, if the Redis still has what came after.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
@@ -88,8 +89,8 @@ impl FollowProgress {
         lock(&self.0)
     }
 
-    /// Stops the thread. During a snapshot it ends at once. After it, the thread first executes what the Redis has changed so far,
-    /// unless this is called again.
+    /// Stops the thread. During a snapshot it ends at once. After it, the thread first executes what the
+    /// Redis has changed so far, unless this is called again.
     pub(crate) fn leave(self: Arc<Self>, source: Source) {
         let is_again = std::mem::replace(&mut self.state().is_leaving, true);
         if is_again || self.stage() == SyncStage::Ended || !self.state().has_snapshot {
@@ -173,8 +174,8 @@ impl FollowProgress {
         if problems.is_empty() { "OK".to_owned() } else { format!("OK, but {}", problems.join("; ")) }
     }
 
-    /// Waits until the changes up to an offset are executed here. Returns false if the link stays lost, and `None` if it has another
-    /// replication ID.
+    /// Waits until the changes up to an offset are executed here. Returns false if the link stays lost, and
+    /// `None` if it has another replication ID.
     fn wait_for(&self, (id, end): &(Option<String>, u64)) -> Option<bool> {
         let mut linked = steady();
         while !self.is_stopped() {
@@ -270,7 +271,7 @@ impl From<ImportError> for LinkEnd {
     }
 }
 
-/// The connection to the Redis. It sends heartbeats while it is read, because a snapshot or one command can take minutes.
+/// The connection to Redis. It sends heartbeats while it is read: a snapshot or command can take minutes.
 struct RedisLink {
     stream: TcpStream,
     progress: Arc<FollowProgress>,
@@ -472,7 +473,7 @@ impl Follower {
         Ok(input)
     }
 
-    /// Executes the commands that the Redis sends. After a lost link, it sends an incomplete transaction again.
+    /// Executes the commands of the Redis. After a lost link, it sends an incomplete transaction again.
     fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), LinkEnd> {
         self.finish(import)?;
         self.progress.state().problem.clear();

@@ -1,6 +1,6 @@
 //! Sends the keys and commands of a Redis to a server, and counts what is left out or evicted.
 //!
-//! Another site's eviction arrives as a deletion. So deletions count as evictions, unless all other sites say that they do not evict.
+//! Another site's eviction arrives as a deletion, so deletions count as such unless no other site evicts.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -205,8 +205,8 @@ impl Import {
         }
     }
 
-    /// Prepares for the commands of a file. Returns true if they must run in a scratch store, because they could change other keys.
-    /// `is_incremental` is true if they continue what the server has received before.
+    /// Prepares for the commands of a file. Returns true if they must run in a scratch store, because they
+    /// could change other keys. `is_incremental` is true if they continue what the server has.
     pub(super) fn needs_scratch(&mut self, path: &Path, is_incremental: bool) -> Result<bool, ImportError> {
         let has_keys = self.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
         if has_keys && !self.replaces {
@@ -217,7 +217,7 @@ impl Import {
         Ok(!self.keeps_databases && (has_keys || has_libraries || self.slots.is_some()))
     }
 
-    /// Ends an import that [`Import::to_scratch`] has begun, and adds its summary. Returns its keys as an RDB file.
+    /// Ends an import begun by [`Import::to_scratch`], and adds its summary. Returns its keys as an RDB file.
     pub(super) fn absorb(&mut self, mut other: Self) -> Result<Option<impl Read + use<>>, ImportError> {
         other.finish()?;
         if self.takes(b"") {
@@ -264,7 +264,7 @@ impl Import {
         }
     }
 
-    /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
+    /// Holds all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
     pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
         self.is_replaying = true;
         self.database = 0;
@@ -309,7 +309,7 @@ impl Import {
         Ok(())
     }
 
-    /// Counts the keys that were evicted after the last write. If a linked site can evict, it first gets the data and the time to make room.
+    /// Counts evictions after the last write. A linked site that can evict first gets time to make room.
     pub(super) fn count_last_evicted(&mut self) -> Result<(), ImportError> {
         let info = self.text(&[b"INFO", b"replication"])?;
         if field(&info, "evicting_peers") == 0 {
@@ -420,7 +420,7 @@ impl Import {
         Ok(())
     }
 
-    /// Sends commands of an append-only file, or of a server that this one follows. Several are a transaction.
+    /// Sends commands of an append-only file, or of a followed server. Several are a transaction.
     pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
         let is_transaction = commands.len() > 1;
         if is_transaction {
@@ -587,7 +587,7 @@ impl Batch {
         self.is_open
     }
 
-    /// Adds a command. Returns the commands that are ready to be applied together, without `MULTI` and `EXEC`.
+    /// Adds a command. Returns the commands to apply together, without `MULTI` and `EXEC`.
     pub(super) fn add(&mut self, command: Texts) -> Option<Vec<Texts>> {
         if is_named(&command, "multi") {
             self.is_open = true;

@@ -1,10 +1,10 @@
 //! Migration from Redis: `quipu import` and `REPLICAOF`.
 //!
-//! Threads of their own read the files and connections of Redis, and send commands to the server as clients do. So they need no state of
-//! the server, and a large file does not hold up other clients.
+//! Threads of their own read the files and connections of Redis, and send commands to the server as clients
+//! do. So they need no state of the server, and a large file does not hold up other clients.
 //!
-//! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, and `source.rs` connects to it.
-//! - `import.rs` sends their data through `pipe.rs` to a server, or to the store of `scratch.rs`. `summary.rs` is its result.
+//! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
+//! - `import.rs` sends their data to a server (`pipe.rs`) or to `scratch.rs`. `summary.rs` is its result.
 //! - `state.rs`: the server's side of a migration.
 //!
 //! Imports: `clock`, `config`, `logging`, `net`, `slots`, `tasks`.
@@ -25,7 +25,7 @@ pub use import::{Import, ImportError};
 pub use source::connect;
 pub use summary::{LeftOut, Summary};
 
-/// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a server that clients use.
+/// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.
 pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();
     let address = fields.get(1)?.split('@').next()?.to_owned();

@@ -68,7 +68,7 @@ impl Pipe {
     }
 }
 
-/// A socket that waits for as long as its server answers other connections. A server holds replies while its disk is full.
+/// A socket that waits while its server answers other connections. A full disk holds up replies.
 struct Socket(TcpStream);
 
 impl Socket {

@@ -1,4 +1,4 @@
-//! A store inside `quipu import` that replays an append-only file, so that the server receives only the result.
+//! A store inside `quipu import` that replays an append-only file, so the server gets only the result.
 //!
 //! The commands then cannot touch the server's other keys, and can combine keys of several shards.
 

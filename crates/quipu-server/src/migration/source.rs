@@ -40,8 +40,8 @@ impl Source {
         answer(input).map_err(|error| error.to_string())?.map(|_| ())
     }
 
-    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does not reply with them. If it
-    /// replies with an error, that is written to `refusal`.
+    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does
+    /// not reply with them. If it replies with an error, that is written to `refusal`.
     pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
         let mut output = self.connect().ok()?;
         output.set_read_timeout(Some(TIMEOUT)).ok()?;

@@ -12,7 +12,7 @@ use super::follow::{FollowProgress, Follower, Loopback, SyncStage};
 use super::source::Source;
 use crate::logging::{Level, Logger};
 
-/// The file in the data directory that names the Redis until `REPLICAOF NO ONE`, so that a restart does not hide a migration.
+/// The file that names the Redis until `REPLICAOF NO ONE`, so that a restart does not hide a migration.
 const MARKER: &str = "replicaof";
 
 /// Maximum number of held TTLs that a shard examines at a time.
@@ -69,7 +69,7 @@ impl Migration {
         Ok(())
     }
 
-    /// Logs the state of the link to the Redis. `held` are the ranges of the server. Returns true if the replication has just ended.
+    /// Logs the link's state. `held` are the server's ranges. Returns true if the replication has just ended.
     pub(crate) fn tick(&mut self, held: Vec<u16>, directory: &Path, logger: &mut Logger) -> bool {
         if !std::mem::replace(&mut self.has_started, true)
             && let Some(warning) = interruption(directory).filter(|_| self.following.is_none())
@@ -134,7 +134,7 @@ impl Migration {
     }
 }
 
-/// Returns the reply to `REPLICAOF NO ONE` if no Redis is followed, and forgets a replication that a restart has ended.
+/// Replies to `REPLICAOF NO ONE` if no Redis is followed, and forgets a replication ended by a restart.
 pub(crate) fn take_interruption(directory: &Path, logger: &Logger) -> String {
     let warning = interruption(directory);
     remove_marker(directory, logger);

@@ -1,7 +1,7 @@
-//! The snapshot, as an object in a bucket: chunks on a subject of their own, and a *meta* message that names this subject.
+//! The snapshot, as an object in a bucket: chunks on their own subject, and a *meta* message that names it.
 //!
-//! A meta message is stored only if the previous one is still the one that its author found at the beginning. So storing one
-//! cancels all unfinished snapshots, and their chunks can be removed. `put` of `async-nats` has no such condition.
+//! A meta message is stored only if the previous one is still the one that its author found at the start. So
+//! storing one cancels all unfinished snapshots, whose chunks can go. The library's `put` has no condition.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -210,8 +210,8 @@ impl Bucket {
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
 
-    /// Stores a meta message, and removes the earlier chunks that it does not name. Returns its sequence number, or `None` if
-    /// another site was faster.
+    /// Stores a meta message, and removes the earlier chunks that it does not name. Returns its sequence
+    /// number, or `None` if another site was faster.
     async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, NatsError> {
         let message = PublishMessage::build()
             .payload(meta.to_string().into())

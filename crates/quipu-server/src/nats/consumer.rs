@@ -1,6 +1,6 @@
 //! Reading the shared log, with a limit on the bytes in flight.
 //!
-//! The ordered consumer of `async-nats` limits only the number of messages, and notices a silent server after half a minute.
+//! The ordered consumer of `async-nats` limits only the message count, and notices silence after 30 s.
 
 use std::time::Duration;
 

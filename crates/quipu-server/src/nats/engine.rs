@@ -108,7 +108,7 @@ pub(super) fn decode(token: &str) -> String {
     percent_decode_str(token).decode_utf8_lossy().into_owned()
 }
 
-/// Returns true from version 2.10 of NATS on. Before, a replicated stream can accept two messages under the same condition.
+/// Returns true from NATS 2.10 on. Before, a replicated stream can accept two messages under one condition.
 fn can_replicate(version: &str) -> bool {
     let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0_u32));
     (numbers.next(), numbers.next()) >= (Some(2), Some(10))
@@ -124,7 +124,7 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
     )))
 }
 
-/// Refuses a stream that can remove, change or reject messages by itself. A limit that only refuses new messages loses none.
+/// Refuses a stream that can remove, change or reject messages by itself. Refusing new ones loses none.
 pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
     let discards = config.discard == DiscardPolicy::Old;
     let is_small =
@@ -165,7 +165,7 @@ async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo)
     check_replicas(&about.version, replicas).map(|()| replicas)
 }
 
-/// Refuses to begin a stream beside those of another number of ranges. This server would serve other content than its cluster.
+/// Refuses to begin a stream beside those of another number of ranges. It would differ from its cluster's.
 async fn check_ranges(
     context: &Context,
     name: &str,
@@ -308,7 +308,7 @@ impl Engine {
         Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
     }
 
-    /// Fails if NATS is silent, or could lose messages. Returns the highest position that the stream no longer has.
+    /// Fails if NATS is silent, or could lose messages. Returns the highest removed position.
     pub(crate) async fn check(&self) -> Result<u64, NatsError> {
         self.bucket.check().await?;
         self.removed().await

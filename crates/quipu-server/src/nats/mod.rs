@@ -1,6 +1,6 @@
 //! NATS JetStream as the engine of the shared log.
 //!
-//! - `engine.rs`: the connection and its requests. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
+//! - `engine.rs`: the connection. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
 //!
 //! Imports: `clock`, `config`, `net`, `slots`, `tasks`.

@@ -1,4 +1,4 @@
-//! The wire format of links: the command that begins one, and the messages after it. Each message has its length before it.
+//! The wire format of links: the command that begins one, and its messages. Each has a length prefix.
 
 use std::io;
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 /// Memory that is allocated before the content of a message arrives, in bytes.
 const INITIAL_CAPACITY: usize = 64 << 10;
 
-/// Sends a message, however long that takes. Both ends send heartbeats, so a link whose other end is gone ends because
-/// nothing more is received.
+/// Sends a message, however long that takes. Both ends send heartbeats, so a link whose other end is gone
+/// ends because nothing more is received.
 pub(crate) async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
     let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
     writer.write_all(&frame(Vec::new(), &message)?).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn receive_bytes(
     read(reader, length).await
 }
 
-/// Reads exactly this many bytes. Memory is allocated for bytes that have arrived, not for the announced length.
+/// Reads exactly this many bytes. Memory is allocated as bytes arrive, not for the announced length.
 async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Result<Vec<u8>> {
     let mut content = Vec::with_capacity(length.min(INITIAL_CAPACITY));
     let mut rest = reader.take(length as u64);
@@ -104,8 +104,8 @@ pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give the same answer. `binding` belongs to one encrypted connection, so
-/// nobody between the sites can pass on the answer.
+/// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give
+/// the same answer. `binding` belongs to one encrypted connection, so nobody in between can relay it.
 pub(crate) fn proof(secret: Option<&str>, challenge: u128, site: &str, binding: &[u8]) -> Vec<u8> {
     let mut code =
         Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes()).expect("any length will do");

@@ -7,14 +7,14 @@ use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepid
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
-/// Files that the server needs beside the connections of clients: the WAL, snapshots, and links to other sites.
+/// Files that the server needs beside client connections: the WAL, snapshots, and links to other sites.
 const RESERVED_FILES: u64 = 200;
 
 /// The number of unanswered keepalive probes after which a connection ends. As in Redis.
 const PROBES: u16 = 3;
 
-/// Raises the limit of open files as far as this many clients need it. Returns the number of clients for which it
-/// suffices. Without free files the server could neither write its WAL nor link to other sites.
+/// Raises the limit of open files as far as this many clients need it. Returns the number of clients for
+/// which it suffices. Without free files the server could neither write its WAL nor link to other sites.
 pub(crate) fn reserve_files(clients: usize) -> usize {
     let wanted = u64::try_from(clients).unwrap_or(u64::MAX).saturating_add(RESERVED_FILES);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -29,7 +29,7 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
     clients.min(available.max(1))
 }
 
-/// Enables TCP keepalive, which ends a connection whose other end has disappeared. It begins after `seconds`, unless that is 0.
+/// Enables TCP keepalive, which ends dead connections. It begins after `seconds`, unless that is 0.
 pub(crate) fn set_keepalive(socket: &TcpStream, seconds: u16) -> io::Result<()> {
     if seconds == 0 {
         return Ok(());

@@ -36,7 +36,7 @@ pub(crate) enum Request<'a> {
     Line(Vec<Vec<u8>>, usize),
     /// An incomplete command, and the least number of bytes that it has in total.
     Partial(usize),
-    /// Not a command of this protocol. The text is the error that Redis sends before it closes the connection.
+    /// Not a command of this protocol. The text is the error that Redis sends before closing.
     Invalid(String),
 }
 
@@ -49,8 +49,8 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     }
 }
 
-/// Reads a command whose arguments are as long as those of the previous one, as in most pipelines. `args` are the previous
-/// ones, in the bytes `previous`. Returns `None` for any other input.
+/// Reads a command whose arguments are as long as those of the previous one, as in most pipelines. `args` are
+/// the previous ones, in the bytes `previous`. Returns `None` for any other input.
 #[inline]
 pub(crate) fn parse_similar<'a>(
     previous: &'a [u8],
@@ -196,8 +196,7 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
     Request::Line(args, end + 1)
 }
 
-/// Returns the first argument of a line, which ends at a space outside quotes or at a closing quote, and the rest of the
-/// line.
+/// Returns a line's first argument, which ends at a space outside quotes or at a closing quote, and the rest.
 fn inline_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut arg = Vec::new();
     let mut quote = None;
@@ -282,7 +281,7 @@ pub(crate) struct Writer {
     pub(crate) bytes: Vec<u8>,
     /// True for RESP3.
     pub(crate) is_resp3: bool,
-    /// The maximum size of `bytes`. It becomes 0 when a reply exceeds it, and `bytes` is incomplete from then on.
+    /// The maximum size of `bytes`. It is 0 when a reply exceeds it, and `bytes` is incomplete after that.
     limit: usize,
 }
 
@@ -318,7 +317,7 @@ impl Writer {
         self.bytes.shrink_to_fit();
     }
 
-    /// Makes room for more bytes. Returns false if they exceed the limit, or the system has no memory for them.
+    /// Makes room for more bytes. Returns false if they exceed the limit, or memory is exhausted.
     #[inline]
     fn reserve(&mut self, more: usize) -> bool {
         self.bytes.len() + more <= self.bytes.capacity().min(self.limit) || self.grow(more)

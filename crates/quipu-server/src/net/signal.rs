@@ -31,7 +31,7 @@ pub(crate) enum Signal<'a> {
         length: u64,
         bytes: &'a Bytes,
     },
-    /// An earlier link has delivered `received` bytes of the frame that begins with `prefix`. Only the first message can be this.
+    /// An earlier link delivered `received` bytes of the frame that begins with `prefix`. Only sent first.
     Resume { prefix: &'a Bytes, received: u64 },
     /// Published messages were dropped. Each channel has the age of its latest one, in milliseconds.
     Dropped {

@@ -61,7 +61,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// Begins a connection that was accepted. With an acceptor, clients can use TLS, and must do so if `is_required` is true.
+/// Begins a connection. With an acceptor, clients can use TLS, and must if `is_required`.
 pub(crate) async fn open(
     socket: TcpStream,
     acceptor: Option<TlsAcceptor>,
@@ -132,7 +132,7 @@ impl WriteEnd {
             Self::Plain(writer) => writer.try_write(bytes),
             Self::Tls(_) if !self.is_flushed() => Err(io::ErrorKind::WouldBlock.into()),
             Self::Tls(writer) => {
-                // If not everything can be sent, the connection's task waits for room with a waker of its own.
+                // If not everything can be sent, the connection's task waits for room with its own waker.
                 let cx = &mut Context::from_waker(Waker::noop());
                 match Pin::new(&mut *writer.borrow_mut()).poll_write(cx, bytes) {
                     Poll::Ready(result) => result,

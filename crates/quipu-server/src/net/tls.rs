@@ -50,7 +50,7 @@ impl Certificates {
             (_, None) => return Err("--tls-cluster needs --tls-ca-cert-file".to_owned()),
             (_, Some(file)) => {
                 let mut config = client_config(file, Some((cert_file, key_file)))?;
-                // A site without TLS takes the first message for a line of text, which this ends. So it replies at once.
+                // A site without TLS takes the first message for a line; this ends it, so it replies.
                 config.alpn_protocols = vec![b"\n".to_vec()];
                 Some(Arc::new(config).into())
             }
@@ -160,8 +160,8 @@ pub fn connect(
     Ok(StreamOwned::new(connection, TcpStream::connect(address)?))
 }
 
-/// Returns the error for a reply that the protocol of Redis does not have. A port that accepts only TLS begins it with the first byte of
-/// an alert.
+/// Returns the error for a reply that the protocol of Redis does not have. A port that accepts only TLS
+/// begins it with the first byte of an alert.
 pub fn unreadable(first: u8) -> io::Error {
     let problem =
         if first == ALERT { "the port accepts only TLS" } else { "the reply is not in the Redis protocol" };
@@ -174,7 +174,7 @@ pub(crate) fn name_of(address: &str) -> ServerName<'static> {
     ServerName::try_from(host.to_owned()).unwrap_or(ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()))
 }
 
-/// Accepts each certificate of the authorities, whatever its name, as Redis does between servers and in `redis-cli`.
+/// Accepts any name in a trusted certificate, as Redis does between servers and in `redis-cli`.
 #[derive(Debug)]
 struct AnyName {
     authorities: Arc<RootCertStore>,

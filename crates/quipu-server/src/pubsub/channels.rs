@@ -39,7 +39,7 @@ impl Channels {
         self.publish_from(None, channel, payload)
     }
 
-    /// Sends a message, which may come from another site, to all subscribers of this one. Returns their number.
+    /// Sends a message, which may come from another site, to all subscribers here. Returns their number.
     pub(crate) fn publish_from(&self, source: Option<NodeName>, channel: &[u8], payload: &[u8]) -> usize {
         let mut shared = None::<[Rc<[u8]>; 2]>;
         let mut receivers = 0;
@@ -76,7 +76,7 @@ impl Channels {
         (self.dropped.get(), self.disconnected.get())
     }
 
-    /// Disconnects the subscribers of a channel, or of all, that have missed a message at a time of the steady clock.
+    /// Disconnects the subscribers of a channel, or of all, that missed a message at a steady time.
     fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
         let has_missed = |subscriber: &&Subscriber| subscriber.since <= time;
         let kill = |subscriber| self.kill(subscriber);
@@ -114,7 +114,7 @@ impl Channels {
         }
     }
 
-    /// Notes that the link to a site has ended. If it `is_broken`, the subscribers that it has served are disconnected.
+    /// Notes that the link to a site has ended. If it `is_broken`, its subscribers are disconnected.
     pub(crate) fn end_source(&self, source: NodeName, is_broken: bool) {
         for subscriber in self.everyone() {
             let mut sources = subscriber.sources.borrow_mut();

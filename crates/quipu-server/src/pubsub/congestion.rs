@@ -74,7 +74,7 @@ impl Congestion {
         self.total.is_full || self.total.is_overloaded_elsewhere
     }
 
-    /// Notes the backpressure of a shard's queues, or of those to other servers. Call this whenever one has grown or shrunk.
+    /// Notes the backpressure of a shard's queues, or of those to other servers. Call it after each change.
     pub(super) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
         self.parts.insert(range, pressure);
         let total = self.parts.iter().fold(Pressure::default(), |total, (_, part)| total.or(*part));

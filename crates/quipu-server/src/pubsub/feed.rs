@@ -1,7 +1,7 @@
-//! Published messages for receivers without a link: read replicas, and the other servers of a sharded cluster.
+//! Published messages for receivers without a link: read replicas, and a cluster's other servers.
 //!
-//! The limits are those of [links](super::congestion). Publishers wait for a full feed, unless its connection is down. A message that
-//! is dropped is counted, and the receiver disconnects the subscribers of its channel.
+//! The limits are those of [links](super::congestion). Publishers wait for a full feed, unless its connection
+//! is down. A dropped message is counted, and the receiver disconnects the subscribers of its channel.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -87,7 +87,7 @@ impl Feed {
         self.wake.notify_one();
     }
 
-    /// Notes that the connection is down. Drops the messages if one is in flight, or a new connection `has_failed`.
+    /// Notes a disconnect. Drops the messages if one is in flight, or a new connection `has_failed`.
     pub(crate) fn interrupt(&self, has_failed: bool, channels: &Channels) {
         self.is_stalled.set(true);
         if has_failed || self.in_flight() > 0 {

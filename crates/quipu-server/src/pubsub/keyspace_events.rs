@@ -1,7 +1,7 @@
-//! Keyspace notifications: published messages about what this site's clients did to keys, and about expired keys.
+//! Keyspace notifications: messages about what this site's clients did to keys, and about expired keys.
 //!
-//! The events follow from the command and from the state of its keys before and after. Nothing is measured while
-//! `notify-keyspace-events` is empty.
+//! The events follow from the command and from the state of its keys before and after. Nothing is measured
+//! while `notify-keyspace-events` is empty.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The channels on which a site has missed published messages. The site learns them, and disconnects their subscribers.
+//! The channels on which a site has missed published messages. It then disconnects their subscribers.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ impl Missed {
         }
     }
 
-    /// Notes a message of the Pub/Sub queue that may not have arrived. Returns its channel if it was published by a client.
+    /// Notes a Pub/Sub message that may not have arrived. Returns its channel if a client published it.
     pub(crate) fn note_undelivered<'a>(&mut self, message: &'a [u8], now: u64) -> Option<&'a [u8]> {
         if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
             for (channel, _) in channels {

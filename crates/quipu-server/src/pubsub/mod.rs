@@ -1,8 +1,8 @@
 //! Messages that clients receive without asking for each one.
 //!
 //! - `broker.rs`: the way of a published message.
-//! - `channels.rs`: subscriptions. `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications about keys and commands.
-//! - `feed.rs`: queues to servers without a link. `missed.rs`: dropped messages. `congestion.rs`: backpressure.
+//! - `channels.rs`: subscriptions. `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.
+//! - `feed.rs`: queues without a link. `missed.rs`: losses. `congestion.rs`: backpressure.
 //!
 //! Imports: `clock`, `net`, `registry`, `small_map`.
 

@@ -27,8 +27,8 @@ impl Monitors {
         self.0.retain(|monitor| monitor.id != client);
     }
 
-    /// Sends a command to all monitors. `source` is the address of its client, or `lua`. `now` is in milliseconds.
-    /// The arguments from the position `secrets` on are redacted.
+    /// Sends a command to all monitors. `source` is the address of its client, or `lua`. `now` is in
+    /// milliseconds. The arguments from the position `secrets` on are redacted.
     pub(crate) fn show(&mut self, now: u64, database: usize, source: &str, args: &[&[u8]], secrets: usize) {
         if self.0.is_empty() {
             return;

@@ -26,8 +26,8 @@ pub(crate) struct Tracking {
     clients: BTreeMap<u64, TrackingMode>,
     /// The maximum number of keys that are remembered.
     max_keys: usize,
-    /// The keys that have changed since the last commit, each with the client that changed it last. Only for clients that
-    /// follow prefixes.
+    /// The keys that have changed since the last commit, each with the client that changed it last. Only for
+    /// clients that follow prefixes.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
 }
 
@@ -124,7 +124,7 @@ impl Tracking {
         self.clients.len()
     }
 
-    /// Enables tracking for a client, changes its options, or disables it. Returns false if nothing has changed.
+    /// Enables tracking for a client, changes its options, or disables it. Returns false if unchanged.
     pub(crate) fn set_mode(&mut self, client: &Client, mode: Option<TrackingMode>) -> bool {
         let Some(mode) = mode else {
             client.buffers.set(Buffer::Prefixes, 0);
@@ -183,7 +183,7 @@ impl Tracking {
         }
     }
 
-    /// Invalidates the keys that have changed in a store. `author` is the client that has made the latest changes.
+    /// Invalidates a store's changed keys. `author` is the client that has made the latest changes.
     #[inline]
     pub(crate) fn invalidate(&mut self, store: &mut Store, clients: &Clients, author: Option<u64>) {
         if self.is_on()

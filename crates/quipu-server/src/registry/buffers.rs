@@ -1,6 +1,6 @@
-//! Limits on the memory of clients: `client-output-buffer-limit` for each one, and `maxmemory-clients` for all together.
+//! Limits on client memory: `client-output-buffer-limit` for each, and `maxmemory-clients` for all.
 //!
-//! As in Redis, a client that exceeds a limit is disconnected. Unlike in Redis, 0 selects a default instead of no limit.
+//! As in Redis, a client over a limit is disconnected. Unlike there, 0 selects a default instead of no limit.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -203,7 +203,7 @@ impl Buffers {
         self.budget.total.update(|total| total - old + bytes);
     }
 
-    /// Yields until the evicted clients have freed their memory. All clients that are ready would otherwise run before them.
+    /// Yields until the evicted clients have freed their memory. Ready clients would otherwise run first.
     #[inline]
     pub(crate) async fn wait_for_evictions(&self) {
         while self.budget.evicting.get() > 0 {
@@ -269,7 +269,7 @@ impl Buffers {
         usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget)).unwrap_or(usize::MAX)
     }
 
-    /// Returns true if the output has exceeded the soft limit for too long. The caller repeats this once a second.
+    /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
     pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
@@ -282,7 +282,7 @@ impl Buffers {
         self.previous_messages.set(self.messages.get());
     }
 
-    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
+    /// Returns the memory charged to the budget. Messages count only if they stay until the next check.
     pub(super) fn charged(&self) -> u64 {
         (self.total() + self.messages.get().min(self.previous_messages.get())) as u64
     }

@@ -73,7 +73,7 @@ pub(crate) enum Block {
 }
 
 impl Client {
-    /// Describes a new connection. It gets its id and its budget when it is [admitted](super::Clients::admit).
+    /// Describes a new connection. It gets its id and its budget when it is admitted.
     pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
             address: peer.to_string(),
@@ -131,7 +131,7 @@ impl Client {
         self.idle_seconds.replace(self.idle_seconds.get().map(|seconds| seconds.saturating_add(1)))
     }
 
-    /// Counts a command. Returns the error if the client has sent more than `max` in this second. `now` is in milliseconds.
+    /// Counts a command. Returns the error if there were over `max` in this second. `now` is in ms.
     pub(crate) fn check_rate(&self, max: u64, now: u64) -> Option<String> {
         let (second, commands) = self.rate.get();
         let commands = if second == now / 1000 { commands + 1 } else { 1 };
@@ -208,7 +208,7 @@ impl Client {
         self.killed.notified()
     }
 
-    /// Returns a line of `CLIENT LIST`, with the flags and the redirection of its tracking. Values that this server does not measure are 0.
+    /// Returns a line of `CLIENT LIST`, with its tracking flags and redirection. Unmeasured values are 0.
     pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
         let Self { id, address, local, profile, buffers, .. } = self;
         let ClientState { names, patterns, queued, is_resp3, database } = self.state.get();

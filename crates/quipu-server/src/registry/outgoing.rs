@@ -1,7 +1,7 @@
 //! Replies on their way to a client. They wait until the client's writes are as durable as configured.
 //!
-//! The task that commits changes sends the replies that waited for them, for all clients at once. A connection's own task
-//! runs again only when more input arrives, or if its client reads too slowly.
+//! The task that commits changes sends the replies that waited for them, for all clients at once. A
+//! connection's own task runs again only when more input arrives, or if its client reads too slowly.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -13,7 +13,7 @@ use super::buffers::Buffer;
 use super::client::{Client, Push};
 use crate::net::stream::WriteEnd;
 
-/// The capacity that is kept for the next replies, in bytes. Otherwise one large reply would occupy its memory for good.
+/// The capacity kept for the next replies, in bytes. Otherwise one large reply would pin its memory.
 const KEPT_CAPACITY: usize = 16 << 10;
 
 /// The size from which waiting replies give up their spare capacity, which no limit counts.
@@ -26,7 +26,7 @@ const MAX_IN_MEMORY: usize = 256 << 20;
 pub(crate) struct Outgoing {
     socket: WriteEnd,
     bytes: RefCell<Vec<u8>>,
-    /// The number of `bytes` that were sent. Removing them after each write would move a large reply again and again.
+    /// The number of `bytes` sent. Removing them after each write would move a large reply often.
     sent: Cell<usize>,
     /// The number of WALs that the bytes wait for.
     holds: Cell<usize>,
@@ -44,7 +44,7 @@ struct Held {
     position: Option<u64>,
     /// The client's changes are in the WAL before this position.
     wrote: u64,
-    /// A result for the client may be in the WAL before this position, although its command made no later frame.
+    /// The client's result may be in the WAL before this position, though its command made no later frame.
     decided: u64,
 }
 
@@ -70,7 +70,7 @@ impl Outgoing {
         if let WriteEnd::Memory(sent) = &self.socket { sent.take() } else { Vec::new() }
     }
 
-    /// Returns the part of a client's limit that the next replies may take. [Memory](WriteEnd::Memory) keeps the earlier ones.
+    /// Returns the room that is left for replies. [Memory](WriteEnd::Memory) keeps the earlier ones.
     pub(crate) fn room(&self, limit: usize) -> usize {
         let WriteEnd::Memory(sent) = &self.socket else { return limit };
         limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
@@ -136,8 +136,8 @@ impl Outgoing {
         self.holds.update(|holds| holds + 1);
     }
 
-    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait for several WALs wait for
-    /// the last call.
+    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait
+    /// for several WALs wait for the last call.
     pub(crate) fn release(&self) {
         self.holds.update(|holds| holds.saturating_sub(1));
         if self.holds.get() > 0 {
@@ -168,7 +168,7 @@ impl HeldReplies {
         new.for_each(|held| held.position = Some(end));
     }
 
-    /// Sends the replies that depend on nothing after `durable`. If the WAL `is_stuck`, only replies to writes wait.
+    /// Sends the replies that need nothing after `durable`. If the WAL `is_stuck`, only writes wait.
     pub(crate) fn release(&mut self, durable: u64, is_stuck: bool) {
         self.0.retain(|held| {
             let Some(position) = held.position else { return true };

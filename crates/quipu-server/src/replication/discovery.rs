@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 const FAILED: &str = "cannot reach the other servers";
 
-/// Sends and receives announcements. Of several shards, the first one sends them. The others take over while these do not arrive.
+/// Sends and receives announcements. The first shard sends them, and the others while these do not arrive.
 pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let Some(subject) = session.engine.directory() else { return Ok(()) };
     let mut announcements =

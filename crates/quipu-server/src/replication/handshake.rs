@@ -1,7 +1,7 @@
 //! The beginning and the end of a link between sites.
 //!
-//! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know the
-//! cluster's secret without revealing it.
+//! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know
+//! the cluster's secret without revealing it.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -48,7 +48,7 @@ const IDLE_TIMEOUT: u64 = 500;
 pub(crate) enum Transport {
     /// A connection between the sites, which may be encrypted.
     Socket(Option<TlsSession>),
-    /// The connections of both sites to the engine of the shared log. They are as safe as the operator has made them.
+    /// The connections of both sites to the shared log. They are as safe as the operator has made them.
     SharedLog,
 }
 
@@ -118,7 +118,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     authenticate(shard, address, (reader, writer), transport, &ours).await
 }
 
-/// Exchanges proofs with a site that has received this one's first message, and stays linked until one end stops.
+/// Exchanges proofs with a site that has this one's hello, and stays linked until one end stops.
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
@@ -148,7 +148,7 @@ async fn authenticate(
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
-/// Connects to a site, with TLS if that is wanted. If it is optional, a site that has no TLS yet gets a plain connection.
+/// Connects to a site, with TLS if wanted. If it is optional, a site without TLS gets a plain connection.
 pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
     let connector = server.borrow().certificates.connector();
     let rule = server.borrow().global.config.tls.cluster;
@@ -262,15 +262,15 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
     }
 }
 
-/// Returns true if the error of a link through the shared log need not be logged: the shared log cannot be reached, which has its own
-/// message, the other site may not have noticed yet that it can, or the next attempt finds the reason.
+/// Returns true if the error of a link through the shared log need not be logged: the shared log cannot be
+/// reached, as already logged, the other site may not know yet that it can, or a retry finds why.
 fn is_expected(shard: &Shard, error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe)
         || !shard.nats().is_some_and(|session| session.is_settled())
 }
 
-/// Tells the linked sites that this one stops, after the published messages that still wait. Returns once they have acknowledged
-/// that, or after a timeout.
+/// Tells the linked sites that this one stops, after the published messages that still wait. Returns once
+/// they have acknowledged that, or after a timeout.
 pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.get()?.links.all_mut().for_each(Link::announce_stop);
     let mut is_drained = |shard: &Shard, global: &Global| {

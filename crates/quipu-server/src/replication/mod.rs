@@ -1,10 +1,11 @@
-//! The tasks that connect a shard to other sites and servers. The site decides what is sent; these tasks move the bytes.
+//! The tasks that connect a shard to other sites and servers. The site decides what to send; they move bytes.
 //!
 //! - `handshake.rs`: the beginning and the end of a link. `traffic.rs`: its writer and its reader.
-//! - `shared_log.rs`: frames through NATS. `tunnel.rs`: links through NATS. `read_replicas.rs`: published messages for read replicas.
+//! - `shared_log.rs`: frames, `tunnel.rs`: links, `read_replicas.rs`: published messages, all through NATS.
 //! - `discovery.rs`, `relay.rs`: the other servers of a sharded cluster, and published messages for them.
 //!
-//! Imports: `clock`, `cluster`, `config`, `link`, `logging`, `nats`, `net`, `pubsub`, `server`, `shard`, `status`, `tasks`.
+//! Imports: `clock`, `cluster`, `config`, `link`, `logging`, `nats`, `net`, `pubsub`, `server`, `shard`,
+//! `status`, `tasks`.
 
 pub(crate) mod discovery;
 pub(crate) mod handshake;

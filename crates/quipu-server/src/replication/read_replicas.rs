@@ -1,7 +1,7 @@
 //! Published messages for read replicas.
 //!
-//! A site sends one batch at a time, and waits until NATS has processed it. Nobody knows the read replicas, so they cannot slow
-//! a publisher down. One that misses a batch disconnects its subscribers.
+//! A site sends one batch at a time, and waits until NATS has processed it. Nobody knows the read replicas,
+//! so they cannot slow a publisher down. One that misses a batch disconnects its subscribers.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -119,7 +119,7 @@ impl BatchSender<'_> {
         Ok(true)
     }
 
-    /// Publishes messages, and adapts the size of a batch to their time. Returns false if no read replica listens.
+    /// Publishes messages, and adapts the batch size to their time. Returns false if no replica listens.
     async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let engine = &self.session.engine;
         let begin = steady();
@@ -136,7 +136,7 @@ impl BatchSender<'_> {
         Ok(has_receiver)
     }
 
-    /// NATS handles the messages of a connection in order, so one to this site's inbox confirms all earlier ones.
+    /// NATS handles a connection's messages in order, so one to this site's inbox confirms the earlier.
     async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let count = messages.len();
         let mut unreceived = 0;
@@ -182,7 +182,7 @@ impl Publisher {
     }
 }
 
-/// Delivers the published messages of other sites at a read replica. `was_down` is true if it may have missed some.
+/// Delivers other sites' messages at a read replica. `was_down` is true if it may have missed some.
 pub(crate) async fn receive_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,

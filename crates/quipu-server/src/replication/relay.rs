@@ -1,6 +1,6 @@
-//! Published messages for clients at other servers of the cluster. As in Redis Cluster, a message reaches the subscribers at all of them.
+//! Messages for the cluster's other servers. As in Redis Cluster, all subscribers get them.
 //!
-//! A server connects to each other one as a client, and calls `QUIPU.RELAY`. The replies acknowledge the messages.
+//! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply is a receipt.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -45,7 +45,7 @@ pub(crate) async fn relay_all(server: ServerHandle) {
     }
 }
 
-/// Serves a route until its server has been gone for long. A connection is used also while the server's announcements do not arrive.
+/// Serves a route until its server has been gone for long. A connection outlasts missing announcements.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut known = steady();

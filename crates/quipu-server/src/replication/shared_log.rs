@@ -1,7 +1,7 @@
 //! `--shared-log`: frames through a log that NATS JetStream keeps, in place of connections between sites.
 //!
-//! The site decides what to append and to read. This module executes its requests, one session after the other: when a connection ends or a
-//! request fails, the site begins a new one.
+//! The site decides what to append and to read. This module executes its requests, one session after the
+//! other: when a connection ends or a request fails, the site begins a new one.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -127,7 +127,7 @@ async fn execute(
 ) -> Result<(), NatsError> {
     let is_append = matches!(request, EngineRequest::Append(..));
     let answer = session.engine.execute(request).await?;
-    // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
+    // Others would take what is only in memory for saved. Appends go on, so that a home can be moved away.
     while shard.get()?.wal.disk().has_problem() && !is_append {
         sleep(TICK).await;
     }
@@ -164,7 +164,7 @@ async fn supervise(
     let Some(error) = result.err().filter(|_| !session.is_over()) else { return Ok(()) };
     session.finish();
     shard.with(|shard, global| {
-        // A process that was killed can still append while this session begins, so another one of the same name is only logged later.
+        // A killed process can still append as this session begins, so a duplicate name is logged later.
         let has_worked = shard.site.known_to_shared_log().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_twin = has_worked && error.kind == FailureKind::Twin;

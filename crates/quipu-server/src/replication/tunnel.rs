@@ -1,8 +1,8 @@
 //! Links through NATS: a stream of bytes between two sites, as messages with numbers.
 //!
-//! The frames of sites that use a shared log do not need links, but heartbeats, requests to homes and published messages do.
+//! With a shared log, frames need no links, but heartbeats, requests to homes and published messages do.
 //!
-//! Each message asks for a reply, which never comes. But if the other process has ended, NATS answers at once that nobody listens.
+//! Each message asks for a reply, only so that NATS reports at once if the other process has ended.
 
 use std::io;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ use crate::tasks::spawn;
 /// The maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// The maximum number of received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
+/// Maximum bytes that wait for a link. Only a release without flow control sends that many, and is cut off.
 const MAX_RECEIVED: usize = 48 << 20;
 
 /// The header with the subject for the bytes to the site that begins a link.
@@ -62,8 +62,7 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
     while let Some(call) = calls.next().await {
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
         let (Some(there), Some(reply)) = (there, call.reply) else {
-            // A read replica lacks a value, and gets it through the shared log.
-            // It asks again if a script is running.
+            // A read replica lacks a value, and gets it via the shared log. It asks again during a script.
             if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
                 && !shard.global().script.is_paused()
             {
@@ -114,7 +113,7 @@ async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Su
     Ok(())
 }
 
-/// Receives bytes until a message is missing. One without content says that nobody listens at the other end any more.
+/// Receives bytes until a message is missing. An empty one says that nobody listens at the other end.
 async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else { break };

@@ -18,7 +18,7 @@ use crate::tasks::{POLL_INTERVAL, poll_until};
 /// The server, as its tasks share it.
 pub(crate) type ServerHandle = Rc<RefCell<Server>>;
 
-/// One shard, as its tasks use it. The shard can move to another server while a task waits, so each access can fail.
+/// One shard, as its tasks use it. The shard can move away while a task waits, so each access can fail.
 #[derive(Clone)]
 pub(crate) struct ShardHandle {
     server: ServerHandle,
@@ -83,7 +83,7 @@ impl ShardHandle {
         self.server.borrow_mut().shard_mut(self.range).map(|(shard, global)| act(shard, global))
     }
 
-    /// Passes an event to the site once no script is paused: the store must not change before the script's end.
+    /// Passes an event to the site once no script is paused: the store must not change before its end.
     pub(crate) async fn step(&self, input: Input<'_>) -> Result<(), ShardMoved> {
         wait_for_script(&self.server).await;
         self.with(|shard, global| shard.step(global, input))?;
@@ -92,7 +92,7 @@ impl ShardHandle {
         Ok(())
     }
 
-    /// Waits until a condition holds, or the timeout has passed. Returns true if it holds, or the shard has moved away.
+    /// Waits for a condition, up to a timeout. Returns true if it holds, or the shard has moved away.
     pub(crate) async fn poll_until(
         &self,
         timeout: Duration,

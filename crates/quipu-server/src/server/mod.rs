@@ -1,9 +1,10 @@
 //! The server: its shards, and everything that they and its clients share. Only one thread uses it.
 //!
 //! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
-//! - `users.rs`: the users in the store, and their permissions. `replicated.rs`: the users and functions of all ranges.
+//! - `users.rs`: users and their permissions. `replicated.rs`: the users and functions of all ranges.
 //!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `shard`, `tasks`.
+//! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
+//! `shard`, `tasks`.
 
 pub(crate) mod handle;
 mod replicated;
@@ -136,7 +137,7 @@ impl Server {
         }
     }
 
-    /// Releases some held TTLs in each shard unless a client replays commands, and watches the Redis that this site follows.
+    /// Releases some held TTLs everywhere unless a client replays commands, and watches the followed Redis.
     fn tick_migration(&mut self) {
         let Global { migration, clients, config, .. } = &mut self.global;
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());

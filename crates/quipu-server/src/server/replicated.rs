@@ -33,7 +33,7 @@ impl Server {
         }
     }
 
-    /// Prepares a shard that has just got its data. It also gets the entries of older releases, which have no revisions.
+    /// Prepares a shard that has its data. It also gets the entries of older releases, without revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.revisions();
         let first = &mut self.shards.first_mut().site.store;

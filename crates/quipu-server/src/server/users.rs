@@ -86,7 +86,7 @@ impl Server {
         AclCheck::new(&mut self.acl, &self.global, now)
     }
 
-    /// Changes the users of a range, or removes those without rules, at all sites. Fails with the error reply.
+    /// Changes the users of a range, or removes those without rules, at all sites. Fails with a reply.
     pub(crate) fn store_users(&mut self, range: u16, users: &[(&str, Option<&User>)]) -> Result<(), String> {
         let shard = self.shards.get_mut(range).ok_or("CLUSTERDOWN the range has moved to another server")?;
         shard.refusal(&self.global.config, true, false).map_or(Ok(()), Err)?;
@@ -107,7 +107,7 @@ impl Server {
         }
     }
 
-    /// Reads the users, and disconnects clients whose users no longer exist, or may not use their channels any more.
+    /// Reads the users, and disconnects clients whose users no longer exist, or have lost their channels.
     pub(crate) fn read_users(&mut self) {
         let Self { acl, shards, global, .. } = self;
         acl.read(&shards.first().site.store, &global.config);
@@ -124,8 +124,8 @@ impl Server {
         }
     }
 
-    /// Reads the ACL file at the start, if it is not the one that the cluster has read or written last. A new site takes the users of
-    /// its cluster.
+    /// Reads the ACL file at the start, if it is not the one that the cluster has read or written last. A new
+    /// site takes the users of its cluster.
     pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
         let Some(path) = self.global.config.acl_file.clone() else { return Ok(()) };
         let (text, _) = file::read(self.acl.catalog(), &path)?;

@@ -1,6 +1,6 @@
 //! Backpressure from the disk: writes wait while too many changes are not synced yet.
 //!
-//! A short command can make a large change, as `BITOP` and `COPY` do. Each change stays in memory until it is on disk.
+//! A short command can make a large change, as `BITOP` and `COPY` do. It stays in memory until it is on disk.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use crate::storage::wal::FileWal;
 /// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
 const MAX_UNCOMMITTED: usize = 2 << 20;
 
-/// The size of the unsynced WAL, in bytes, from which writes wait for the disk: a quarter of `maxmemory`, within these bounds.
+/// The unsynced bytes from which writes wait for the disk: a quarter of `maxmemory`, within these bounds.
 const MIN_UNSYNCED: u64 = 16 << 20;
 const MAX_UNSYNCED: u64 = 64 << 20;
 

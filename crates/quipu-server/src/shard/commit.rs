@@ -45,7 +45,7 @@ impl Shard {
         self.free_lazily();
     }
 
-    /// Moves the complete frames of a large transaction or script to the disk. Its client cannot yield, so this blocks the thread.
+    /// Moves a large transaction's or script's complete frames to disk. It cannot yield, so this blocks.
     #[inline]
     pub(crate) fn spill(&mut self, config: &Config) {
         if self.site.store.outbox.uncommitted_bytes() as u64 > max_unsynced(config.max_memory) {
@@ -69,9 +69,9 @@ impl Shard {
 
     /// Makes a client's replies wait until everything that they depend on is durable.
     ///
-    /// The client's changes are before the position `wrote`. They must be with the operating system, which keeps them if the process is
-    /// killed. With `--fsync always` or `log`, replies to reads wait as well, because they can show changes of other clients. A result from
-    /// a home is before the position `decided`.
+    /// The client's changes are before the position `wrote`. They must be with the operating system, which
+    /// keeps them if the process is killed. With `--fsync always` or `log`, replies to reads wait as well,
+    /// because they can show changes of other clients. A result from a home is before the position `decided`.
     pub(crate) fn hold_replies(
         &mut self,
         config: &Config,
@@ -118,7 +118,7 @@ impl Shard {
         }
     }
 
-    /// Passes an event to the site, and applies its effects. The next commit writes what it has appended to the WAL.
+    /// Passes an event to the site, and applies its effects. The next commit writes what it has appended.
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let is_message = matches!(input, Input::Received(..));
         let has_grown = self.drive(global, |site, wal, effects| site.step(input, wal, now(), effects));
@@ -295,7 +295,7 @@ impl Shard {
         has_more
     }
 
-    /// Saves the next chunk of a snapshot. Returns false if there is none, or enough of them wait for the disk.
+    /// Saves the next chunk of a snapshot. Returns false if there is none, or enough wait for the disk.
     pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
         if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
             return false;

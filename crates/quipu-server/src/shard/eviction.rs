@@ -1,8 +1,8 @@
 //! `maxmemory`: evicting keys if there is a policy for that, and refusing commands otherwise.
 //!
-//! Keys are removed before commands are executed, for a short time. If that does not suffice, a task continues between the turns of
-//! the clients. Commands that need memory wait for it, and all others are executed. They also wait while another thread frees
-//! removed values.
+//! Keys are removed before commands are executed, for a short time. If that does not suffice, a task
+//! continues between the turns of the clients. Commands that need memory wait for it, and all others are
+//! executed. They also wait while another thread frees removed values.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -51,8 +51,8 @@ enum Room {
 }
 
 impl Shard {
-    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare capacity for keys, and
-    /// without changes on their way to the WAL and to other sites. Removing keys would not free these.
+    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare
+    /// capacity for keys, or changes bound for the WAL and other sites. Removing keys would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
         let excluded =
             self.site.store.keys.spare_memory() as u64 + self.link_memory(global) + self.wal_memory();
@@ -77,7 +77,7 @@ impl Shard {
         }
     }
 
-    /// Removes keys if more memory is used than allowed. Refuses commands that need memory if none can be removed.
+    /// Removes keys if memory is over the limit. Refuses commands that need memory if none can go.
     pub(crate) fn enforce_maxmemory(&mut self, global: &mut Global) {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
         if global.script.is_paused() || self.site.is_loading() {
@@ -131,7 +131,7 @@ impl Shard {
         config.max_memory > 0 && self.site.store.eviction.policy().0 != Policy::None
     }
 
-    /// Counts the keys that other sites have removed since the store's count was `before`, if that can be an eviction.
+    /// Counts the keys removed by other sites since the count was `before`, if that can be eviction.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
         let removed = self.site.store.lookups().removed.saturating_sub(before);
         let keeping = self.links.all().filter(|link| !link.may_evict());
@@ -153,8 +153,8 @@ impl Shard {
         }
     }
 
-    /// Returns true if the limit is exceeded. A read replica never evicts. The buffers of clients have their own limit:
-    /// if they counted here, one slow reader would evict keys at all sites.
+    /// Returns true if the limit is exceeded. A read replica never evicts. The buffers of clients have their
+    /// own limit: if they counted here, one slow reader would evict keys at all sites.
     fn is_over(&self, global: &Global) -> bool {
         let max = if self.site.only_reads() { 0 } else { global.config.max_memory };
         max > 0 && self.used_memory(global).saturating_sub(global.clients.budget().total()) > max
@@ -185,7 +185,7 @@ impl Shard {
         Room::NotYet
     }
 
-    /// Returns true while keys stay, although too much memory is used: some is being freed, or clients are paused, as in Redis.
+    /// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
     pub(crate) fn holds_eviction(&self, global: &Global) -> bool {
         self.is_freeing() || global.pause.is_active()
     }

@@ -70,13 +70,13 @@ impl Shard {
         }
     }
 
-    /// Invalidates the changed keys of tracking clients. `author` is the client that has made the latest changes.
+    /// Invalidates the changed keys of tracking clients. `author` is the client that changed them.
     #[inline]
     pub(crate) fn invalidate(&mut self, global: &mut Global, author: Option<u64>) {
         global.tracking.invalidate(&mut self.site.store, &global.clients, author);
     }
 
-    /// Reports the keys that have expired since the last call to subscribers and tracking clients. Each site does so for itself.
+    /// Reports newly expired keys to subscribers and tracking clients. Each site does so for itself.
     pub(super) fn report_expired(&mut self, global: &mut Global) {
         let store = &mut self.site.store;
         let now = store.now();
@@ -121,7 +121,7 @@ impl Shard {
         }
     }
 
-    /// Returns the reason for which commands on keys are refused now: all of them, those that write, or those that need memory.
+    /// Returns why commands on keys are refused now: all, those that write, or those that need memory.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(crate) fn refusal(&self, config: &Config, writes: bool, grows: bool) -> Option<String> {

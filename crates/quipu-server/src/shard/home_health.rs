@@ -91,8 +91,9 @@ impl HomeHealth {
         }
     }
 
-    /// Marks the directory as behind while other sites get frames that the WAL lacks, and removes the mark once the disk has everything.
-    /// The next tick repeats what fails. Until then, the home cannot be moved, or a start waits for all members.
+    /// Marks the directory as behind while other sites get frames that the WAL lacks, and removes the mark
+    /// once the disk has everything. The next tick repeats what fails. Until then, the home cannot be moved,
+    /// or a start waits for all members.
     pub(crate) fn keep_mark(&mut self, site: &mut Site, wal: &FileWal, directory: &Path, has_others: bool) {
         let mark = |behind| mark_behind(&Directory(directory.to_owned()), behind).is_ok();
         let has_problem = wal.disk().has_problem();
@@ -110,7 +111,7 @@ impl HomeHealth {
     }
 }
 
-/// Returns the status of a home, and its problem. `is_unwritable` is true if it is this site, and the WAL cannot be written.
+/// Returns a home's status and problem. `is_unwritable` means that it is this site, with a failed WAL.
 fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str, Option<String>) {
     let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
     let (status, problem) = match state {

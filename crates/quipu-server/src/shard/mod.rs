@@ -1,13 +1,14 @@
 //! A shard: the site of one range of keys, with its WAL, its links, and the clients that wait for either.
 //!
-//! Most servers have one shard with all keys. Its methods receive the state that all shards have in common as [`Global`].
+//! Most servers have one shard with all keys. Its methods receive the common state as [`Global`].
 //!
-//! - `commit.rs`: commits, the site's effects, the release of replies, and the periodic work. `backlog.rs`: backpressure from the disk.
-//! - `execute.rs`: running a command of the store. `script.rs`: the script that is paused. `requests.rs`: clients that wait for a home.
+//! - `commit.rs`: commits, effects, the release of replies, and ticks. `backlog.rs`: disk backpressure.
+//! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages for other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //!
-//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `pubsub`, `registry`, `storage`.
+//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `pubsub`,
+//! `registry`, `storage`.
 
 mod backlog;
 mod commit;
@@ -143,7 +144,7 @@ impl Shard {
         Rc::clone(&self.commit_requested)
     }
 
-    /// Wakes the links, which may have something to send, and the clients that wait for a home, a save or a migration.
+    /// Wakes the links, which may have data to send, and clients waiting for a home, a save or a migration.
     pub(crate) fn notify_progress(&self) {
         self.progress.send_replace(());
     }

@@ -1,4 +1,4 @@
-//! The clients of a shard that wait for a home, and the queues that `INFO` shows: keys on which clients have blocked.
+//! The clients of a shard that wait for a home, and the queues that `INFO` shows: keys with blocked clients.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;

@@ -1,7 +1,7 @@
 //! The script that is paused, so that other clients are served.
 //!
-//! While a script is paused, the store must not change. Commands on keys wait for its end, or are refused with `BUSY` after a while.
-//! Nothing is committed, and messages of other sites wait.
+//! While a script is paused, the store must not change. Commands on keys wait for its end, or are refused
+//! with `BUSY` after a while. Nothing is committed, and messages of other sites wait.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};

@@ -1,8 +1,9 @@
-//! The state of the server, for operators: `INFO` (`info.rs`), Prometheus metrics (`prometheus.rs`) and memory (`memory.rs`).
+//! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`) and memory (`memory.rs`).
 //!
 //! This file combines the health of all shards.
 //!
-//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`, `small_map`.
+//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`,
+//! `small_map`.
 
 pub(crate) mod info;
 pub(crate) mod memory;
@@ -51,7 +52,7 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     all
 }
 
-/// Returns true if all shards follow their shared log, and the number of bytes that it lacks. Returns `None` without a shared log.
+/// Returns true if all shards follow their shared log, and the bytes that it lacks, or `None` without one.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
     Some((server.shards.iter().all(Shard::follows_shared_log), server.shards.sum(Shard::shared_log_lag)))
@@ -65,7 +66,7 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
     Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
 }
 
-/// Returns the error reply that says why the server is not ready. The data of a read replica without the shared log can be of any age.
+/// Returns why the server is not ready. Without the shared log, a read replica's data can be of any age.
 pub(crate) fn unreadiness(server: &Server) -> Option<String> {
     let shard = server.shards.first();
     let is_read_replica = shard.site.only_reads();

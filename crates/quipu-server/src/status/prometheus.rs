@@ -190,7 +190,7 @@ fn clocks(shards: &Shards, page: &mut Page) {
     }
 }
 
-/// Returns the other sites, each with true if it is linked, and with its lag in bytes. Of several ranges, the worst state counts.
+/// Returns the other sites, whether each is linked, and its lag in bytes. The worst range counts.
 fn members(shards: &Shards) -> SmallMap<String, (bool, u64)> {
     let mut all = SmallMap::new();
     // A read replica needs no links.

@@ -1,10 +1,10 @@
 //! The threads that write to the disk. Clients are served while they wait.
 //!
-//! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the WAL
-//! never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
+//! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the
+//! WAL never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
 //!
-//! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
-//! therefore appends to the WAL itself while the threads have nothing to do.
+//! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main
+//! thread therefore appends to the WAL itself while the threads have nothing to do.
 
 mod compactor;
 
@@ -29,8 +29,8 @@ use crate::tasks::{lock, spawn_thread};
 /// Time for which a server that stops waits for a disk that refuses writes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Interval at which the thread checks whether a sync is due. With `--fsync always`, changes of other sites also wait this
-/// long for a sync, because their authors have them on disk.
+/// Interval at which the thread checks whether a sync is due. With `--fsync always`, changes of other sites
+/// also wait this long for a sync, because their authors have them on disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of bytes that the main thread writes itself.
@@ -194,8 +194,8 @@ impl Disk {
         disk
     }
 
-    /// Appends records to the WAL. The buffer becomes empty. `is_urgent` is true if a client waits for these records or
-    /// earlier ones.
+    /// Appends records to the WAL. The buffer becomes empty. `is_urgent` means that a client waits for the
+    /// WAL.
     pub(crate) fn append(&self, records: &mut Vec<u8>, is_urgent: bool) {
         let state = &self.state;
         state.sent.fetch_add(records.len() as u64, Ordering::Relaxed);
@@ -312,7 +312,7 @@ impl Disk {
         self.progress.clone()
     }
 
-    /// Waits until everything that was handed over is on disk. Returns false if the disk refuses writes for some seconds.
+    /// Waits until all queued data is on disk. Returns false if the disk refuses writes for some seconds.
     pub(crate) async fn finish(&self) -> bool {
         let (done, mut wait) = mpsc::unbounded_channel();
         let _ = self.compactor_jobs.send(CompactorJob::Finish(done));
@@ -415,7 +415,7 @@ impl WalThread {
         }
     }
 
-    /// Syncs a full file beside further writes, once. Clients wait for the sync that ends the file, which is then short.
+    /// Syncs a full file beside further writes, once. Its final sync, which clients wait for, is then short.
     fn prepare_next_file(&mut self) {
         let is_full = self.state.write(|writer| writer.is_file_full());
         if is_full && !self.was_full && self.fsync != Fsync::Always {

@@ -1,7 +1,7 @@
 //! The data directory: the write-ahead log (WAL) and snapshots on disk.
 //!
 //! - `wal.rs`: the main thread's side of the WAL.
-//! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread that writes snapshots and deletes old segments.
+//! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
 //! - `recovery.rs`: opening, repairing and copying a directory. `files.rs`: the real file system.
 //!
 //! Imports: `clock`, `config`, `error`, `tasks`.

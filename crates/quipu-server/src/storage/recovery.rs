@@ -18,8 +18,8 @@ use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 
-/// The file that marks a directory which the release with format 4 has begun. The port of its server answers scrapers on other
-/// machines, so that an upgrade locks none out.
+/// The file that marks a directory which the release with format 4 has begun. The port of its server answers
+/// scrapers on other machines, so that an upgrade locks none out.
 const OPEN_METRICS: &str = "open-metrics";
 
 /// The warning of a server that shows its metrics to other machines, as the first release did.
@@ -73,8 +73,8 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     }
     let snapshot = tail.snapshot;
     let mut writer = WalWriter::new(files.clone(), tail);
-    // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
-    // tries this again, and until then writes are refused.
+    // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the
+    // disk's thread tries this again, and until then writes are refused.
     let problem = match writer.write() {
         Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
@@ -94,8 +94,8 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     Ok(Recovered { content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes })
 }
 
-/// Returns true if the manifest was deleted. Without it, a lost end of the WAL would not be noticed. A directory gets its number after
-/// the manifest.
+/// Returns true if the manifest was deleted. Without it, a lost end of the WAL would not be noticed. A
+/// directory gets its number after the manifest.
 fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
@@ -149,11 +149,11 @@ fn lock(dir: &Path) -> Result<File, StartError> {
     Ok(lock)
 }
 
-/// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of each file. With
-/// `alone`, the site goes on without the others of its cluster.
+/// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of
+/// each file. With `alone`, the site goes on without the others of its cluster.
 ///
 /// # Errors
-/// [`StartError`] if the damaged directory is in use, the new one is not empty, or a file cannot be read or written.
+/// [`StartError`] if the damaged directory is in use, the new one is not empty, or a file access fails.
 pub fn repair(
     damaged: &Path,
     new: &Path,
@@ -171,8 +171,8 @@ pub fn repair(
     data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
 }
 
-/// Copies the data directory of a site, which may be running, into a new one. `progress` gets the number of bytes so far. Returns the size
-/// in bytes.
+/// Copies the data directory of a site, which may be running, into a new one. `progress` gets the number of
+/// bytes so far. Returns the size in bytes.
 ///
 /// # Errors
 /// [`StartError`] if a directory cannot be used.
@@ -210,8 +210,8 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
     write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
 }
 
-/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns the
-/// directory's previous name, if it is another one.
+/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also
+/// returns the directory's previous name, if it is another one.
 fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<String>), StartError> {
     let known = match (read_name(directory), &config.site) {
         (Err(_), Some(_)) => None,

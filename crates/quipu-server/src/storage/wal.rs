@@ -1,7 +1,7 @@
-//! The write-ahead log (WAL): every frame that this site made or received, in the order in which it learned them.
+//! The write-ahead log (WAL): every frame that this site made or received, in the order of learning them.
 //!
-//! This is the main thread's side. [`quipu_site::data_dir`] describes the files. A segment is deleted once a snapshot
-//! covers it and every member has its frames.
+//! This is the main thread's side. [`quipu_site::data_dir`] describes the files. A segment is deleted once a
+//! snapshot covers it and every member has its frames.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -73,7 +73,7 @@ impl FileWal {
         }
     }
 
-    /// Frees frames in memory that are on disk: those before `needed`, and the oldest others if there are too many.
+    /// Frees frames in memory that are on disk: those before `needed`, and the oldest if there are too many.
     pub(crate) fn free_frames(&mut self, needed: u64) {
         let synced = self.disk.synced();
         while let Some(&CachedFrame { next, ref frame, .. }) = self.recent.front()
@@ -89,7 +89,7 @@ impl FileWal {
         }
     }
 
-    /// Returns the memory that frames take, in bytes. The disk's thread has another copy of what is not synced yet.
+    /// Returns the memory that frames take, in bytes. The disk's thread has a copy of unsynced ones.
     pub(crate) fn memory(&self) -> usize {
         let unsynced = self.end.saturating_sub(self.disk.synced()).max(self.disk.memory());
         let unsynced = usize::try_from(unsynced).unwrap_or(0);

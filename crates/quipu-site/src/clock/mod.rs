@@ -1,9 +1,10 @@
 //! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
-//! - **Sites compare their clocks by round trips.** A reading says what the receiver's steady clock showed at least when the reading
-//!   was made. The delay of a link therefore widens the bounds of a measurement, and never looks like a wrong clock.
-//! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent its own. The steady clock
-//!   says nothing about a start, and can jump together with the wall clock.
+//! - **Sites compare their clocks by round trips.** A reading says what the receiver's steady clock showed at
+//!   least when the reading was made. The delay of a link therefore widens the bounds of a measurement, and
+//!   never looks like a wrong clock.
+//! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
+//!   its own. The steady clock says nothing about a start, and can jump together with the wall clock.
 //!
 //! Imports: `protocol`.
 
@@ -24,8 +25,8 @@ pub(crate) const READINGS: u8 = 6;
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
 
-/// Longest time for which a site waits for another one's clock, in milliseconds: without a connection, with one, and after a
-/// reading that is either very late or from a clock that is far behind.
+/// Longest time for which a site waits for another one's clock, in milliseconds: without a connection, with
+/// one, and after a reading that is either very late or from a clock that is far behind.
 const LINK_TIMEOUT: u64 = 2000;
 const READING_TIMEOUT: u64 = 15_000;
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
@@ -42,12 +43,12 @@ pub struct ClockState {
     pub faults: u64,
 }
 
-/// The site's time, and the exchange of readings. The methods that take in evidence return a [`Due`] decision.
+/// The site's time, and its readings. Methods that take evidence return a [`Due`] decision.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     /// `None` until [`Clock::start`].
     rule: Option<Vote>,
-    /// The time at which the site's time stands, and the steady clock since which the site waits for a reading.
+    /// The value at which the site's time stands, and the steady time since which it waits for a reading.
     unverified: Option<Now>,
     exchanges: BTreeMap<NodeName, Exchange>,
     /// True while a handshake with another site may be running.
@@ -70,7 +71,7 @@ struct Exchange {
 pub(crate) struct Due(i128);
 
 impl Clock {
-    /// Begins to check the host's clock. `members` counts the other members, and `written` is the time of the latest write.
+    /// Begins to check the host's clock. `members` counts the others, and `written` is the last write's time.
     pub(crate) fn start(&mut self, now: Now, members: usize, written: u64, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
@@ -99,7 +100,7 @@ impl Clock {
         (has_moved || self.is_unverified()).then_some(Due(before))
     }
 
-    /// Notes the number of other members. Returns true if these are the first ones, and clients wait for their clocks.
+    /// Counts the other members. Returns true if they are the first, and clients await their clocks.
     pub(crate) fn set_members(&mut self, members: usize) -> bool {
         let before = self.rule.as_mut().map(|rule| std::mem::replace(&mut rule.members, members));
         before == Some(0) && members > 0 && self.is_unverified()
@@ -244,7 +245,7 @@ impl Clock {
         self.rule.as_ref().is_none_or(|rule| rule.peers.contains_key(&name)) && !self.is_wrong(name)
     }
 
-    /// Notes the error of the host clock. The linked sites and the operator learn at once if it is ignored or used again.
+    /// Notes the host clock's error. Peers and the operator learn at once if it is ignored or used again.
     fn note_error(&mut self, error: Option<i64>) {
         if std::mem::replace(&mut self.state.error, error).is_some() == error.is_some() {
             return;

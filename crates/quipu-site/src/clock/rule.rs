@@ -1,12 +1,12 @@
 //! The rule that chooses a site's time.
 //!
-//! Every clock is described by its offset from this site's steady clock. The offset of a correct clock does not change.
+//! A clock is described by its offset from this site's steady clock. A correct clock's offset is constant.
 //!
 //! - **A host clock that jumps is ignored at once.** The site's time goes on by the steady clock.
-//! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the members. If all of them
-//!   have jumped, the new time must also last for [`JUMP_TIMEOUT`].
-//! - **A time that most members have wins.** Each votes with its host clock, or with its own time if that clock has jumped.
-//! - **Without a majority, the most [trusted](Trust) time wins**, and of equal ones the earliest, which expires nothing early.
+//! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the
+//!   members. If all of them have jumped, the new time must also last for [`JUMP_TIMEOUT`].
+//! - **A time that most members have wins.** Each votes with its host clock, or its own time after a jump.
+//! - **Without a majority, the most [trusted](Trust) time wins**, then the earliest, which is safe for TTLs.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::protocol::{MAX_CLOCK_SKEW, Now, Trust};
 /// Largest difference between two clocks that agree, in milliseconds.
 pub(super) const MAX_SKEW: i128 = MAX_CLOCK_SKEW as i128;
 
-/// Largest difference between the time of a site that ignores its host clock and the time that it follows, in milliseconds.
+/// Largest gap between the time of a site that ignores its host clock and the time that it follows, in ms.
 const MAX_DRIFT: i128 = 1000;
 
 /// Time after which a jump of all host clocks counts as a correction, in milliseconds.
@@ -93,7 +93,7 @@ impl Vote {
         Self { steady: now.steady, host, anchor: host, trust, members, ..Self::default() }
     }
 
-    /// Takes a reading of the host's clocks. Returns true if the wall clock has moved noticeably, so that a decision is due.
+    /// Reads the host's clocks. Returns true if the wall clock has moved noticeably, so a decision is due.
     #[inline]
     pub(super) fn read(&mut self, now: Now) -> bool {
         let slew = i128::from((now.steady / SLEW).saturating_sub(self.steady / SLEW));

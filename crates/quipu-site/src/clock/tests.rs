@@ -49,7 +49,7 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Hos
 }
 
 impl Cluster {
-    /// Starts sites whose clocks are ahead by these times, one after the other. The first one founds the cluster.
+    /// Starts sites whose clocks are ahead by these times, in turn. The first one founds the cluster.
     fn of(leads: &[i64]) -> Self {
         let mut cluster = Self::default();
         for lead in leads {

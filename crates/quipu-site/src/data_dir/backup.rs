@@ -8,8 +8,8 @@ use super::{File, Files, PART, identity, read_all, read_name, replace, write_nam
 /// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
-/// between the call and its end.
+/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens
+/// with the content of a moment between the call and its end.
 pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::Result<u64> {
     for _ in 1..ATTEMPTS {
         match copy(from, to, &mut progress) {

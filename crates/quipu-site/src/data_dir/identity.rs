@@ -1,11 +1,11 @@
 //! The number of a directory, which a copy of the directory does not have.
 //!
-//! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it knows every earlier sale, and
-//! no other site has the same number. A file with the number also has its own [mark](File::mark). In a copied directory, or in one that
-//! a backup was written over, this mark is another one.
+//! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it
+//! knows every earlier sale, and no other site has the same number. A file with the number also has its own
+//! [mark](File::mark). In a copied directory, or one overwritten by a backup, this mark is another one.
 //!
-//! The file `behind` says that other sites may have changes of this site that the directory lacks. It is empty, so it can be created
-//! on a full disk. It stays until the site has caught up, also across starts.
+//! The file `behind` says that other sites may have changes of this site that the directory lacks. It is
+//! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
 
 use std::io;
 
@@ -23,9 +23,9 @@ struct Identity {
     former: Vec<u64>,
 }
 
-/// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number `new`, and is
-/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the directories that it is a copy of,
-/// because they are not used any more.
+/// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number
+/// `new`, and is [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the
+/// directories that it is a copy of, because they are not used any more.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
     let (mut known, is_same) = match files.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => (Identity::default(), true),

@@ -41,7 +41,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Appends a part to the snapshot. A snapshot that cannot be written is given up, and the WAL still has everything.
+    /// Appends a part to the snapshot. After an error it is given up, and the WAL still has everything.
     pub fn add_part(&mut self, part: &[u8]) {
         if let Some((file, size)) = &mut self.snapshot {
             let record = record(part);
@@ -52,9 +52,9 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Completes the snapshot, which covers the WAL before `position`, and deletes older ones. The WAL must be synced up to the
-    /// position at which the last part was made: the snapshot can hold changes from before it. Returns the snapshot's size, or
-    /// `None` if it was given up.
+    /// Completes the snapshot, which covers the WAL before `position`, and deletes older ones. The WAL must
+    /// be synced up to the position at which the last part was made: the snapshot can hold changes from
+    /// before it. Returns the snapshot's size, or `None` if it was given up.
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
         let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
@@ -80,7 +80,7 @@ impl<F: Files> Keeper<F> {
         let _ = self.files.remove(UNFINISHED);
     }
 
-    /// Notes what must be there: these files of the WAL, which is synced up to this position. Then deletes older files.
+    /// Notes what must be there: these WAL files, synced up to this position. Then deletes older files.
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.

@@ -28,7 +28,7 @@ pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }
 
-/// Returns true if the directory has the file that says what must be there, or has put it aside on a full disk.
+/// Returns true if the directory has its manifest, or has put it aside on a full disk.
 pub fn has_manifest(files: &impl Files) -> io::Result<bool> {
     Ok(files.list()?.iter().any(|name| name == Manifest::NAME || name == Manifest::OUTDATED))
 }
@@ -120,8 +120,8 @@ impl Manifest {
         missing.map(|segment| file_name("log", *segment))
     }
 
-    /// True if the directory was used after this list was written. The release with format 4 writes no list, and deletes
-    /// files that are no longer needed.
+    /// True if the directory was used after this list was written. The release with format 4 writes no list,
+    /// and deletes files that are no longer needed.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
         let newest = found.segments.last().copied();
         if found.snapshot != self.snapshot || newest > self.segments.last().copied() {

@@ -1,24 +1,24 @@
 //! The data directory of a site: its WAL, its snapshots, and its name.
 //!
-//! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
-//! segments, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
-//! and a frame. A snapshot, `copy-POSITION`, replaces all frames before that position. A start loads the
-//! newest snapshot and applies the frames after it again.
+//! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a
+//! sequence of segments, `log-POSITION`, each named after the position at which it begins. A record consists
+//! of its length, a checksum and a frame. A snapshot, `copy-POSITION`, replaces all frames before that
+//! position. A start loads the newest snapshot and applies the frames after it again.
 //!
 //! # Rules
-//! - **A file whose sync failed is never written or synced again.** The operating system may have dropped what the sync
-//!   was for, and then the next sync succeeds. The [`WalWriter`] keeps everything in memory until it is synced. After an
-//!   error it writes all of that to a new file, which begins at the last synced position.
-//! - **A file of the WAL counts only up to the position at which the next one begins.** What was lost after that position
-//!   is never read.
-//! - **A start treats what it finds after the last synced position in the same way**, because a killed process may have
-//!   left it unsynced. New frames then never build on frames that a power cut can still take.
-//! - **The file `folder` says what must be there.** Without it, a missing or emptied file would look like a new directory, or
-//!   like one that was written less.
+//! - **A file whose sync failed is never written or synced again.** The operating system may have dropped
+//!   what the sync was for, and then the next sync succeeds. The [`WalWriter`] keeps everything in memory
+//!   until it is synced. After an error it writes all that to a new file, from the last synced position.
+//! - **A file of the WAL counts only up to the position at which the next one begins.** What was lost after
+//!   that position is never read.
+//! - **A start treats what it finds after the last synced position in the same way**, because a killed
+//!   process may have left it unsynced. New frames never build on frames that a power cut can take.
+//! - **The file `folder` says what must be there.** Without it, a missing or emptied file would look like a
+//!   new directory, or like one that was written less.
 //!
-//! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest (`manifest.rs`).
-//! `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs` copies one, and
-//! `repair.rs` salvages a damaged one.
+//! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest
+//! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
+//! copies one, and `repair.rs` salvages a damaged one.
 //!
 //! Imports: `replica`, `settings`, `site`.
 

@@ -51,7 +51,7 @@ impl fmt::Display for OpenError {
 
 impl std::error::Error for OpenError {}
 
-/// Opens a directory, which may be empty. The store writes as `me`, under the same conditions as in [`Store::new`].
+/// Opens a possibly empty directory. The store writes as `me`, with the conditions of [`Store::new`].
 pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
     let must = Manifest::read(files).map_err(failed)?;
@@ -110,7 +110,7 @@ impl Found {
         Ok(())
     }
 
-    /// Keeps what may not be on disk yet, for the writer. Nothing after an incomplete write was confirmed as durable.
+    /// Keeps what may not be on disk yet, for the writer. Nothing after an incomplete write was confirmed.
     fn keep_unsynced(&mut self, bytes: &[u8], base: u64, good: usize, synced: u64) {
         self.is_torn = good < bytes.len();
         if self.is_torn {
@@ -121,8 +121,8 @@ impl Found {
         self.tail.unsynced = bytes[distance(base, self.tail.synced)..good].to_vec();
     }
 
-    /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power cut can bring
-    /// back some of the files that were deleted.
+    /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power
+    /// cut can bring back some of the files that were deleted.
     fn drop_stale_segments(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let segments = &mut self.tail.segments;
         let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
@@ -140,8 +140,8 @@ impl Found {
     }
 }
 
-/// True if the bytes after the last valid record of the WAL are no incomplete write. A power cut can also lose parts from
-/// the middle of what was not synced. They read as zeros.
+/// True if the bytes after the last valid record of the WAL are no incomplete write. A power cut can also
+/// lose parts from the middle of what was not synced. They read as zeros.
 fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
     if rest(&bytes[good..]) != Rest::Damaged {
         return false;
@@ -154,7 +154,7 @@ fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
     !sectors.take_while(|from| *from < end).any(is_zeroed)
 }
 
-/// Restores the store from a snapshot. Reads one record at a time, because a snapshot can be as large as the store.
+/// Restores the store from a snapshot. Reads one record at a time: a snapshot can be as large as the store.
 fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Result<Store, OpenError> {
     let failed = |error| OpenError::File(name.to_owned(), error);
     let file = files.open(name).map_err(failed)?;

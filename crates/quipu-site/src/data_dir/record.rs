@@ -32,8 +32,8 @@ pub fn append_record(records: &mut Vec<u8>, bytes: &[u8]) {
     records.extend_from_slice(bytes);
 }
 
-/// Returns the valid records at the beginning of a file, and the position after them. An empty record is invalid: zeros,
-/// which a power cut can leave, would look like many of them.
+/// Returns the valid records at the beginning of a file, and the position after them. An empty record is
+/// invalid: zeros, which a power cut can leave, would look like many of them.
 pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
     let mut records = Vec::new();
     let mut at = 0;
@@ -46,8 +46,8 @@ pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
 
 /// Examines the bytes after the last valid record.
 pub fn rest(bytes: &[u8]) -> Rest {
-    // Almost all bytes begin no record, because their length would reach beyond the end. The limit is for values that
-    // were made to look like many beginnings.
+    // Almost all bytes begin no record, because their length would reach beyond the end. The limit is for
+    // values that were made to look like many beginnings.
     let mut limit = HASHED * bytes.len();
     for at in 1..bytes.len() {
         let Some((record, sum)) = candidate(&bytes[at..]) else { continue };

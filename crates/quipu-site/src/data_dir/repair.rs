@@ -40,10 +40,10 @@ pub struct Lost {
     pub until: u64,
 }
 
-/// Writes what is valid in a damaged directory into an empty one, and calls `progress` with the name of each file.
+/// Writes what is valid in a damaged directory into an empty one, and calls `progress` with each file's name.
 ///
-/// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without them: it writes
-/// as this new incarnation, and founds a new cluster.
+/// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without
+/// them: it writes as this new incarnation, and founds a new cluster.
 pub fn repair<F: Files>(
     from: &F,
     to: &F,
@@ -255,7 +255,7 @@ struct Salvaged {
 /// Returns the beginning of the next valid record after a damaged one, or the end of the bytes.
 fn next_record(bytes: &[u8], damaged: usize) -> usize {
     let is_valid = |at: &usize| {
-        // Every frame begins with its format and the length of its author's name, so few places need a checksum.
+        // A frame begins with its format and its author's name length, so few checksums are needed.
         matches!(bytes.get(at + HEAD..at + HEAD + 2), Some([4..=FORMAT, 1..=16]))
             && first(&bytes[*at..]).is_some()
     };

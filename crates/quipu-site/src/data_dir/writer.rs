@@ -20,8 +20,9 @@ pub struct Tail {
 
 /// Writes the WAL of one directory.
 ///
-/// Records are [added](Self::add) in memory, [written](Self::write) to a file, and then [synced](Self::begin_sync). They
-/// stay in memory until they are synced. After an error, call [`write`](Self::write) again until it succeeds.
+/// Records are [added](Self::add) in memory, [written](Self::write) to a file, and then
+/// [synced](Self::begin_sync). They stay in memory until they are synced. After an error, call
+/// [`write`](Self::write) again until it succeeds.
 pub struct WalWriter<F: Files> {
     files: F,
     tail: Tail,
@@ -142,8 +143,7 @@ impl<F: Files> WalWriter<F> {
     /// Notes the result of a sync.
     ///
     /// # Errors
-    /// The error of the sync. The next [`write`](Self::write) begins a new file, and writes everything again that may be
-    /// lost.
+    /// The sync's error. The next [`write`](Self::write) begins a new file, and rewrites what may be lost.
     pub fn end_sync(&mut self, Synced { until, result }: Synced) -> io::Result<()> {
         self.syncing = None;
         if result.is_err() {
@@ -170,7 +170,7 @@ impl<F: Files> WalWriter<F> {
         self.begin_sync().map_or(Ok(()), |sync| self.end_sync(sync.run()))
     }
 
-    /// Leaves out the files that only hold records before a position. The [`Keeper`](super::Keeper) deletes them.
+    /// Omits the files with only records before a position. The [`Keeper`](super::Keeper) deletes them.
     pub fn drop_before(&mut self, position: u64) {
         let count = self.tail.segments.iter().skip(1).take_while(|next| **next <= position).count();
         self.tail.segments.drain(..count);
@@ -187,7 +187,7 @@ impl<F: Files> WalWriter<F> {
         self.files.rename(UNFINISHED, &file_name("log", base))?;
         self.files.sync()?;
         if self.tail.segments.last() != Some(&base) {
-            // Nothing after the new file's beginning counts in the previous one. The release with format 4 reads it.
+            // Nothing after the new file's beginning counts in the previous one. Format 4 reads it.
             if let Some(previous) = self.tail.segments.last() {
                 let _ =
                     self.files.open(&file_name("log", *previous)).and_then(|file| file.cut(base - previous));

@@ -1,4 +1,4 @@
-//! Clients that wait for an element. The home of a key serves them in the order in which they came, whatever their sites.
+//! Clients that wait for an element. A key's home serves them in order of arrival, whatever their sites.
 //!
 //! Each is an open request. If its link ends, or the home moves, its site asks again.
 
@@ -20,8 +20,8 @@ pub(crate) struct Blocked {
     clients: BTreeMap<u64, BlockedClient>,
     /// The tickets by the incarnation and number of the request.
     tickets: BTreeMap<(ReplicaId, u64), u64>,
-    /// The tickets by the stored name of each key that the clients wait for, and by what they want of it. A change of a key
-    /// then costs the same however many clients it leaves waiting.
+    /// The tickets by the stored name of each key that the clients wait for, and by what they want of it. A
+    /// change of a key then costs the same however many clients it leaves waiting.
     keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
     /// The keys whose clients are served once this site can decide.
     stalled: BTreeSet<Vec<u8>>,

@@ -1,11 +1,11 @@
 //! The escrow protocol of stocks: units move to the site that has buyers for them.
 //!
-//! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers with its version. Once
-//!   all of that is known here, the site knows exactly what the other one has kept.
-//! - **A buyer is refused only after a round of such requests that began after it had come.** So the units are sold, or at sites
-//!   that cannot be reached.
-//! - **If several sites have buyers, they give to the one whose name comes first.** Otherwise each could keep what another needs.
-//! - **What was sold or transferred must be on disk before anybody learns of it.** `replica/holdback.rs` ensures that.
+//! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers
+//!   with its version. Once all of that is known here, the site knows exactly what the other one has kept.
+//! - **A buyer is refused only after a round of such requests that began after it had come.** So the units
+//!   are sold, or at sites that cannot be reached.
+//! - **If several sites have buyers, the first by name gets the units.** Otherwise each could starve another.
+//! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -72,7 +72,7 @@ enum Grant {
 pub(super) struct Verdict {
     /// The tickets of the buyers for whom there are too few units, each with its error.
     pub(super) refused: Vec<(u64, String)>,
-    /// True if this site has enough for one of the buyers. Time alone can make the units of a new stock available.
+    /// True if this site has enough for some buyer. Time alone can make a new stock's units available.
     pub(super) can_sell: bool,
 }
 
@@ -158,8 +158,8 @@ impl Round {
     }
 }
 
-/// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves this site.
-/// A site that is loading does not answer.
+/// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves
+/// this site. A site that is loading does not answer.
 pub(crate) fn grant(site: NodeName, stock: &[u8], demand: Demand, buyers: &Buyers, cx: &mut Cx<'_>) {
     if cx.replica.is_loading() {
         return;
@@ -183,7 +183,7 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     stock_of(store, &name).refusal(units, |_| false)
 }
 
-/// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.
+/// Transfers all units of the stocks at some cells to another site. Returns false if none can.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers.reading(EXTENDED_MESSAGES).max_by_key(|site| peers.get(*site).map(Peer::known));
     let mut stocks = own_stocks(store, cells).into_iter();

@@ -25,17 +25,17 @@ const TOO_LARGE: &str =
 /// The error in place of a reply beyond the limit, if the command may have changed something.
 const RAN_TOO_LARGE: &str = "ERR the command has run at the home, but its reply is too large to be returned";
 
-/// The error for a command that would take something after the reply of its transaction has reached the limit.
+/// The error for a command that would take something after its transaction's reply reached the limit.
 const NOT_RUN: &str =
     "ERR the command has not run, because the reply of its transaction is too large for the home";
 
-/// Bytes that each command of a transaction may reply with beyond the limit, so that short replies always arrive.
+/// Bytes that each queued command may reply with beyond the limit, so that short replies always arrive.
 const MIN_REPLY: usize = 256;
 
 /// Maximum size of the reply to one task, in bytes. The last string may exceed it.
 const MAX_REPLY: usize = 256 << 20;
 
-/// The memory that a forwarded transaction may take beyond its arguments, in bytes. Its changes cannot move to the disk meanwhile.
+/// The bytes that a forwarded transaction may take beyond its arguments. Its changes cannot spill to disk.
 const MAX_GROWTH: u64 = 256 << 20;
 
 /// The permissions of users, and the host's measures for scripts.
@@ -43,7 +43,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
     fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String>;
 
-    /// Returns true if a user may run a command, or `None` if there is no such command. The empty name may run all.
+    /// Returns true if a user may run a command, or `None` if it is unknown. The empty name may run all.
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
 
     /// Returns the host's measures for the budgets of scripts.
@@ -172,8 +172,8 @@ struct TaskCaller<'a> {
 }
 
 impl TaskCaller<'_> {
-    /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
-    /// command hands out is never dropped: it either does not run, or may exceed the limit.
+    /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error
+    /// instead. What a command hands out is never dropped: it either does not run, or may exceed the limit.
     fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
         let command = CommandSpec::find(args);
         if command.is_some_and(|command| command.grows) && !self.has_memory_for(args) {

@@ -1,18 +1,18 @@
 //! Homes: commands that need a single decision run at one site, and the other sites send it requests.
 //!
-//! - **A request has a serial number, counted per incarnation of the asking site, and that site's version.** The home executes it once it
-//!   has this version. So a client finds what it has just written.
-//! - **The result is a change in the home's frames.** It arrives after everything that the home knew, and survives partitions and moves.
-//! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client has gone, it repeats
-//!   only that the request is cancelled. The home then returns a known result, or never runs the request.
-//! - **A home ignores serial numbers whose result it knows.** Requests also say which results have arrived, so that sites forget them.
-//! - **A site that stops recalls its requests,** and waits until each has a result. Elements in transit still reach their clients.
-//! - **Only a new link, a move and a stop go through all requests.** Blocked clients therefore cost nothing while they wait.
+//! - **A request has a serial number, counted per incarnation of the asking site, and that site's version.**
+//!   The home executes it once it has this version. So a client finds what it has just written.
+//! - **The result is in the home's frames.** It follows all that the home knew, and survives failures.
+//! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client
+//!   has gone, it repeats only a cancellation. The home then returns a known result, or never runs it.
+//! - **A home ignores serial numbers whose result it knows.** Requests confirm results, so sites forget them.
+//! - **A site that stops recalls its requests,** and awaits their results. Elements in transit still arrive.
+//! - **Only a new link, a move and a stop go through all requests.** Blocked clients thus cost nothing.
 //!
 //! [`Homes`] connects these parts:
 //!
-//! - `routing.rs`: the place at which a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
-//! - `requests.rs`: this site's requests. `orphans.rs`: those from before a restart. `inbox.rs`: those of others.
+//! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
+//! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks.
 //!
@@ -166,7 +166,7 @@ impl Homes {
         self.requests.bytes() < self.limits.open && task.size() <= MAX_REQUEST
     }
 
-    /// Sorts all requests and blocked clients anew if a home has moved. A home that was away for a moment has forgotten them.
+    /// Sorts requests and blocked clients anew if a home has moved. A home that was briefly away forgot them.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
         if self.sorted_by != *cx.store.homes.all() {
             self.sorted_by = cx.store.homes.all().clone();
@@ -194,7 +194,7 @@ impl Homes {
         }
     }
 
-    /// Receives requests of another site, which had this version and the results before the serial number `before`.
+    /// Receives a peer's requests, which had this version and the results before number `before`.
     pub(crate) fn receive(
         &mut self,
         incarnation: ReplicaId,
@@ -213,7 +213,7 @@ impl Homes {
         let inbox = self.inboxes.entry(name).or_default();
         for (number, task) in requests {
             let to = ReplyTo { incarnation, number, before };
-            // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
+            // The peer has the same limit, unless it runs an older release. It repeats what is left out.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
                 inbox.add(ReceivedRequest { version: Arc::clone(&version), known, to, task });
             }
@@ -290,7 +290,7 @@ impl Homes {
         }
     }
 
-    /// Replies to a request. For a client of another site, the reply becomes a change, which is committed later.
+    /// Replies to a request. For another site's client, the reply becomes a change, committed later.
     fn reply(&mut self, to: ReplyTo, reply: Vec<u8>, cx: &mut Cx<'_>) {
         let ReplyTo { incarnation, number, before } = to;
         if incarnation == cx.store.id() {
@@ -332,7 +332,7 @@ impl Homes {
     fn serve_request(&mut self, request: ReceivedRequest, peers: &Peers, cx: &mut Cx<'_>) {
         let ReceivedRequest { version, known, to, mut task } = request;
         let is_for_us = if task.commands.is_empty() {
-            // After a move, the new home may have run the cancelled task, so only that site can say that there is no result.
+            // After a move, the new home may have run the cancelled task, so only it can deny a result.
             let has_key = peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {

@@ -1,7 +1,7 @@
 //! Requests that a stop could not drain, because their home was unreachable.
 //!
-//! The host saves them, and the next incarnation puts back what the home has taken for their clients. It looks only at frames that arrive
-//! after its start, so a list that is read twice puts nothing back twice.
+//! The host saves them, and the next incarnation puts back what the home has taken for their clients. It
+//! looks only at frames that arrive after its start, so a list that is read twice puts nothing back twice.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub(crate) struct Orphans {
 }
 
 impl Orphans {
-    /// Encodes these requests and the open ones of this incarnation that were sent. Returns `None` if there are none.
+    /// Encodes these requests and this incarnation's sent, open ones. Returns `None` if there are none.
     pub(crate) fn save(&self, open: &Requests, incarnation: ReplicaId) -> Option<Vec<u8>> {
         let mut all = self.requests.clone();
         for (home, serial, task) in open.sent().filter(|(.., task)| task.can_put_back()) {
@@ -36,7 +36,7 @@ impl Orphans {
         (!all.is_empty()).then_some(bytes)
     }
 
-    /// Decodes saved requests, whose results can come after this position of the WAL. Returns false if the bytes are damaged.
+    /// Decodes saved requests, whose results can come after this WAL position. Returns false if damaged.
     pub(crate) fn adopt(&mut self, bytes: &[u8], position: u64) -> bool {
         let [..=FORMAT, bytes @ ..] = bytes else { return false };
         postcard::from_bytes(bytes).map(|requests| *self = Self { requests, position }).is_ok()
@@ -54,7 +54,7 @@ impl Orphans {
                 }
             }
         });
-        // A home forgets the requests of a link that has ended, so it has no further results once this site has all its frames.
+        // A home forgets the requests of an ended link, so it has no more results once its frames are here.
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
         self.requests.retain(|home, _| awaited.contains(&NodeName::new(home)));

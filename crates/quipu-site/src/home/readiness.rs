@@ -1,10 +1,10 @@
 //! The conditions under which a home decides, and moves of homes.
 //!
-//! A home must know all earlier decisions. Other sites can have some that it lacks: after a power cut, a restore or a move by force.
+//! A home must know all earlier decisions. It can lack some after a power cut, a restore or a forced move.
 //!
-//! - **After a start, a home first gets what each linked site had** in its first heartbeat, however long that takes.
-//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then waits until all
-//!   of them are linked at once, or for an operator.
+//! - **After a start, a home gets what each linked site had** in its first heartbeat, without a timeout.
+//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind.
+//!   It then waits until all of them are linked at once, or for an operator.
 //! - **It stops deciding whenever a heartbeat has changes of this site that it lacks.**
 //! - **After a move by force, it first gets what the linked sites have of other sites.**
 
@@ -21,7 +21,7 @@ use crate::replication::{Heartbeat, Peer, Peers};
 /// Time for which a home waits for a link, in milliseconds.
 const LINK_TIMEOUT: u64 = 2000;
 
-/// Time after a start from which a site that is no home serves its blocked clients in any case, in milliseconds.
+/// Time after a start from which a non-home site serves its blocked clients in any case, in ms.
 const MAX_START_DELAY: u64 = 10_000;
 
 /// The knowledge of a site about the decisions that it may lack.
@@ -75,7 +75,7 @@ pub(crate) struct Sources<'a> {
 }
 
 impl Readiness {
-    /// Returns the readiness of a site that has just read its data directory. `is_new` is true if that was empty.
+    /// Returns the readiness of a site that has read its directory. `is_new` is true if that was empty.
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
         let is_alone = members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
         // Such moves come from the WAL.
@@ -112,8 +112,8 @@ impl Readiness {
         self.is_ready &= !has_lost;
     }
 
-    /// Makes a site that is behind wait again for a member whose link has ended. That member may get lost decisions from a third one,
-    /// which then loses them, too.
+    /// Makes a site that is behind wait again for a member whose link has ended. That member may get lost
+    /// decisions from a third one, which then loses them, too.
     pub(super) fn unlink(&mut self, name: NodeName, store: &Store) {
         if self.is_behind && !self.has_lost_to(name, store) {
             self.awaited.remove(&name);
@@ -145,8 +145,8 @@ impl Readiness {
         }
     }
 
-    /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
-    /// and the site decides nothing meanwhile: otherwise locks would end too early.
+    /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands
+    /// still for that time, and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
         let Sources { replica, peers, is_shared_log_open } = sources;
         if replica.is_loading() || replica.only_reads() || replica.clock().is_unverified() {
@@ -245,8 +245,8 @@ impl Readiness {
         ordered::collect(home_sites(store).map(|site| (site, state(site))))
     }
 
-    /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count: an old home with a full
-    /// disk reports changes that it cannot send.
+    /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count:
+    /// an old home with a full disk reports changes that it cannot send.
     fn await_linked(&mut self, forced: Forced, peers: &Peers) {
         self.is_ready = false;
         self.is_forced |= forced == Forced::Here;
@@ -281,8 +281,8 @@ impl Readiness {
         peers.with_joining(others).filter(is_ahead).collect()
     }
 
-    /// Returns false if changes can come from elsewhere than the known members: from the shared log, or from sites that have joined
-    /// since a backup.
+    /// Returns false if changes can come from elsewhere than the known members: from the shared log, or from
+    /// sites that have joined since a backup.
     fn knows_sources(&self, others: &[NodeName], is_early: bool, sources: Sources<'_>) -> bool {
         if sources.replica.uses_shared_log() {
             return sources.is_shared_log_open;
@@ -292,7 +292,7 @@ impl Readiness {
             || !is_early && sources.replica.settings().peers.is_empty()
     }
 
-    /// Returns true if only other sites are homes, and this one has what they had. A later move brings all their decisions along.
+    /// Returns true if only other sites are homes, and this one has what they had. A move brings the rest.
     fn has_all_of_homes(&self, store: &Store) -> bool {
         store.homes.has_others()
             && !self.has_lost_changes(store)

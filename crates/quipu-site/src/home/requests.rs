@@ -26,25 +26,26 @@ const AGAIN: u64 = 1000;
 /// Time after which the request of a blocked client is sent again, in milliseconds.
 const AGAIN_WAITING: u64 = 10_000;
 
-/// Bytes of a request for which it is sent again one millisecond later. On a slow link, it is still on its way.
+/// Bytes of a request for which it is sent again 1 ms later. On a slow link, it is still on its way.
 const BYTES_PER_MILLISECOND: usize = 16;
 
 /// Time between two looks for requests to send again, in milliseconds.
 const REPEAT_INTERVAL: u64 = 250;
 
-/// Maximum number of requests that one look sends again: of those that the home answers at once, and of those that wait. A link
-/// loses nothing until it ends, so repeats are only a safeguard. Their traffic must not grow with the number of clients.
+/// Maximum number of requests that one look sends again: of those that the home answers at once, and of those
+/// that wait. A link loses nothing until it ends, so repeats are only a safeguard. Their traffic must not
+/// grow with the number of clients.
 const MAX_REPEATS: [usize; 2] = [16, 1];
 
-/// The open requests, by the numbers that the host knows. The methods that end one also take its client out of [`Blocked`].
+/// The open requests, by the host's numbers. Ending one takes its client out of [`Blocked`].
 #[derive(Default)]
 pub(crate) struct Requests {
     open: BTreeMap<u64, Request>,
     last: u64,
     /// The size of the open requests, in bytes.
     bytes: usize,
-    /// The numbers of the open requests that were sent, by serial number. Each serial number gets a result, so the ranges of answered
-    /// ones that all sites remember have no lasting gaps.
+    /// The numbers of the open requests that were sent, by serial number. Each serial number gets a result,
+    /// so the ranges of answered ones that all sites remember have no lasting gaps.
     sent: BTreeMap<u64, u64>,
     last_serial: u64,
     /// The open requests that end if their home is silent.
@@ -212,7 +213,7 @@ impl Requests {
 
     /// Ends a request that this site has decided.
     pub(super) fn end_own(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
-        // The site that was asked can become the home again, and must not run the request then. It does not need the reply.
+        // The asked site can become the home again, and must not run the request then. It needs no reply.
         if let Some(serial) = self.open.get(&number).and_then(|request| request.serial) {
             cx.store.answer(cx.store.id(), serial, self.before(), &[]);
         }
@@ -339,7 +340,7 @@ impl RequestQueue {
         repeat
     }
 
-    /// Repeats some of the requests whose time has come. Returns true if this incarnation has to send a message now.
+    /// Repeats some due requests. Returns true if this incarnation has to send a message now.
     fn prepare(&mut self, incarnation: ReplicaId, now: u64) -> bool {
         if now >= self.next_repeat {
             self.next_repeat = now + REPEAT_INTERVAL;
@@ -348,7 +349,7 @@ impl RequestQueue {
                 self.unsent.extend(due.map(|(_, number)| number));
             }
         }
-        // A message of a new incarnation, even an empty one, makes the home forget the clients of the earlier one.
+        // A message of a new incarnation, even an empty one, makes the home forget the earlier one's clients.
         let is_due =
             !self.unsent.is_empty() || self.incarnation.is_some_and(|earlier| earlier != incarnation);
         if is_due {

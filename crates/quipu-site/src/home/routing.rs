@@ -58,7 +58,7 @@ pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> P
     keys.reduce(Place::and).unwrap_or_else(|| place(b""))
 }
 
-/// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
+/// Returns a key's place. The global home counts if it `decides`, a prefix's also if `is_bound`.
 pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool) -> Place {
     match store.homes.home_of(key) {
         Some((prefix, home)) if !home.site.is_empty() && (decides || is_bound && !prefix.is_empty()) => {

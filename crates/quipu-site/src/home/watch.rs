@@ -1,8 +1,8 @@
 //! Watched keys of a transaction that runs at the home.
 //!
-//! A request has a digest of each small key. A digest of a large key would take too long, so the home looks at the changes that the
-//! asking site had not seen instead: the frames in transit. The asking site watches the key until the request has ended, and so
-//! vouches for it up to the version that it sends.
+//! A request has a digest of each small key. A digest of a large key would take too long, so the home looks
+//! at the changes that the asking site had not seen instead: the frames in transit. The asking site watches
+//! the key until the request has ended, and so vouches for it up to the version that it sends.
 
 use std::collections::VecDeque;
 
@@ -22,15 +22,15 @@ const BY_VERSION: [u8; 20] = [0; 20];
 /// In place of a digest: the key has changed.
 const CHANGED: [u8; 20] = [u8::MAX; 20];
 
-/// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The reply follows these
-/// frames, so the client's next attempt has fewer of them.
+/// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The
+/// reply follows these frames, so the client's next attempt has fewer of them.
 const MAX_UNSEEN: usize = 32 << 20;
 
-/// Time between two [`Positions`], in milliseconds, and their maximum number. They cover the time for which a client waits.
+/// Time between two [`Positions`], in milliseconds, and their maximum number. They cover a client's wait.
 const POSITION_INTERVAL: u64 = 100;
 const MAX_POSITIONS: usize = 128;
 
-/// Recent ends of the WAL, newest first. A heartbeat can overtake a request, which then needs frames that its site has confirmed.
+/// Recent WAL ends, newest first. A heartbeat can overtake a request, which then needs confirmed frames.
 #[derive(Default)]
 pub(super) struct Positions {
     ends: VecDeque<u64>,
@@ -46,7 +46,7 @@ impl Positions {
         }
     }
 
-    /// Compares the large keys of another site's task. That site had `version`, and has confirmed the WAL before `known`.
+    /// Compares the large keys of a task whose site had `version`, and confirmed the WAL before `known`.
     pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: u64, cx: &mut Cx<'_>) {
         let names: Vec<&[u8]> = large_keys(task).collect();
         if self.back_from(known).find_map(|start| has_changed(&names, version, start, cx)) == Some(false) {
@@ -94,7 +94,7 @@ pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
     watched.iter_mut().filter(|(_, digest)| *digest == BY_VERSION).for_each(|(_, digest)| *digest = CHANGED);
 }
 
-/// Returns true if a key may have changed beyond a version. Returns `None` if that depends on the WAL before `start`.
+/// Returns true if a key can have changed beyond a version. `None` if that depends on WAL before `start`.
 fn has_changed(names: &[&[u8]], version: &VersionVector, start: u64, cx: &mut Cx<'_>) -> Option<bool> {
     let mut checked = version.clone();
     let mut position = start.max(cx.wal.begin());

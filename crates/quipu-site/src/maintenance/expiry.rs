@@ -1,6 +1,6 @@
 //! The removal of expired keys. A key stays, hidden, until no member can extend its TTL any more.
 //!
-//! A linked member cannot once its clock has passed the expiry. A member without a link cannot if it has never received the key.
+//! A linked member cannot once its clock is past the expiry. An unlinked one cannot if it never had the key.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
-/// Maximum number of expired keys that are removed at a time. They are hidden already, so nobody sees the difference.
+/// Maximum number of expired keys removed at a time. They are hidden already, so nobody notices.
 const MAX_EXPIRED: usize = 250;
 
 /// Removes some expired values. Returns true if there may be more.
@@ -23,7 +23,7 @@ pub(crate) fn expire(
     shared_log: Option<&SharedLog>,
     now: Now,
 ) -> bool {
-    // A removal is a write. With a wrong time in the WAL, the next start would take the same wrong clock as verified.
+    // A removal is a write. With a wrong time in the WAL, a restart would take the wrong clock as verified.
     if replica.only_reads() || replica.clock().is_unverified() {
         return false;
     }
@@ -74,8 +74,9 @@ impl Absence {
         Self { since: ordered::collect(absent.map(|name| (name, since(name)))), until }
     }
 
-    /// Returns the time since which these members can have received nothing from any site, and the time that all linked sites have
-    /// reached. Returns `None` if no member is absent, or if one of them may be linked to another site. Format 4 does not tell.
+    /// Returns the time since which these members can have received nothing from any site, and the time that
+    /// all linked sites have reached. Returns `None` if no member is absent, or if one of them may be linked
+    /// to another site. Format 4 does not tell.
     fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
         let mut since = self.since.values().copied().max().filter(|_| store.format() >= EXTENDED_MESSAGES)?;
         let mut until = self.until;

@@ -7,8 +7,8 @@ use crate::protocol::Effect;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
 
-/// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because two sites could
-/// otherwise connect to each other at the same moment again and again.
+/// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because
+/// two sites could otherwise connect to each other at the same moment again and again.
 const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
 
 /// The members as of the latest tick.
@@ -22,8 +22,8 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Notes the other members, and writes the newest format that every site can read. Until then, each site can return to the
-    /// previous release. A member that is not linked could run that one by now.
+    /// Notes the other members, and writes the newest format that every site can read. Until then, each site
+    /// can return to the previous release. A member that is not linked could run that one by now.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;

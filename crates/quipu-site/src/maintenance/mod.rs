@@ -1,6 +1,6 @@
 //! The periodic work that depends on what all members have. This file drops what no site needs any more.
 //!
-//! `membership.rs` asks for links and chooses the format, `expiry.rs` removes expired keys, and `values.rs` requests missing values.
+//! `membership.rs` dials and chooses the format, `expiry.rs` removes keys, `values.rs` requests values.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `shared_log`.
 
@@ -27,11 +27,11 @@ pub(crate) fn trim_wal(limit: u64, others: &[NodeName], peers: &mut Peers, cx: &
     cx.out.push(Effect::DropWalBefore(limit.min(peers.needed(&on_links, cx.store))));
 }
 
-/// Drops the store's metadata that no member can need any more, and frees removed content that the world has not taken.
+/// Drops the store's metadata that no member can need any more, and frees removed content that is left.
 pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
     peers.fold_incarnations(others, cx.store);
-    // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site without a disk may have
-    // nobody to ask, and a snapshot does not tell what the flush must leave.
+    // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site
+    // without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
     let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
     cx.store.recent.allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
     if others.iter().all(|name| peers.get(*name).is_some()) {
@@ -47,7 +47,7 @@ pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut C
     }
 }
 
-/// Drops the metadata that a read-only site does not need. Its expired keys are hidden, and disappear when a member removes them.
+/// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.
 pub(crate) fn collect_read_only(members: &[NodeName], cx: &mut Cx<'_>) {
     drop(cx.store.keys.take_read());
     drop(cx.store.keys.take_lazy_free());

@@ -14,8 +14,8 @@ const AGAIN: u64 = 1000;
 /// Time for which only the author's site is asked, so that one answer is made.
 const AUTHOR_ONLY: u64 = 5000;
 
-/// Time after which a value that no member has counts as lost, in milliseconds. A killed process can lose a value that others
-/// know only by its patches; its client has no answer then.
+/// Time after which a value that no member has counts as lost, in milliseconds. A killed process can lose a
+/// value that others know only by its patches; its client has no answer then.
 const LOST: u64 = 30_000;
 
 /// Maximum number of keys that a site asks for at a time. The answers can be long.

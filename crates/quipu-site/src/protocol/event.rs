@@ -12,11 +12,11 @@ pub enum Input<'a> {
     Tick,
     /// A message has arrived from a linked site.
     Received(NodeName, &'a [u8]),
-    /// The link to a site can take about this many bytes. This input comes ten times a second, and soon after a commit.
+    /// The link to a site can take about this many bytes. It comes every 100 ms, and soon after a commit.
     Room(NodeName, usize),
     /// The link to a site has ended.
     Unlinked(NodeName),
-    /// The disk can take a further part of a snapshot. This input is needed while the site [is saving one](crate::Site::is_snapshotting).
+    /// The disk can take a further part of the snapshot that is [being saved](crate::Site::is_snapshotting).
     SnapshotRoom,
     /// The snapshot up to this position is durable and has this size, or could not be written.
     SnapshotSaved(u64, Option<u64>),
@@ -29,8 +29,8 @@ pub enum Input<'a> {
 /// A request of a site to its world.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message to a linked site. Messages arrive in order until the link ends. Sites that only read a shared log have no links. They
-    /// ask others for missing values, and get published messages as [`READERS`](crate::READERS).
+    /// Send a message to a linked site. Messages arrive in order until the link ends. Read replicas have no
+    /// links. They ask for missing values, and get messages as [`READERS`](crate::READERS).
     Send(NodeName, Vec<u8>),
     /// End the link to a site.
     Unlink(NodeName, Reason),
@@ -51,7 +51,7 @@ pub enum Effect {
         /// The message.
         payload: Vec<u8>,
     },
-    /// Note the numbers of subscribers at a linked site that have changed. Each has true for a pattern, the name and the number.
+    /// Note a peer's changed subscriber counts. Each has true for a pattern, the name and the number.
     Subscribers(NodeName, Vec<(bool, Vec<u8>, u64)>),
     /// Show the operator the state of the link to a site, unless that is the latest known state.
     LinkState(NodeName, Cow<'static, str>),
@@ -143,7 +143,7 @@ pub enum EngineRequest {
 pub enum EngineReply<'a> {
     /// The session has begun.
     Began {
-        /// The position of the first message that the shared log still has, or the next position if it has none.
+        /// The position of the first message that the shared log still has, or the next one if it has none.
         first: u64,
         /// The position of the last message, or 0.
         last: u64,

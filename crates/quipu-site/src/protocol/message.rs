@@ -17,7 +17,7 @@ pub const READERS: &str = "";
 /// A message on a link. New kinds are added at the end, because the position is their number.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// A site's version and clocks, sent after a commit. The version has the changes of others only once they are written.
+    /// A site's version and clocks, sent after a commit. It has others' changes only once they are written.
     Heartbeat {
         /// The incarnation that the site writes as.
         incarnation: ReplicaId,
@@ -48,11 +48,11 @@ pub enum Message<'a> {
     },
     /// A problem that the other site has found, for the operator of this one.
     Problem(&'a str),
-    /// The other site lacks a value under this key, because it could not apply a patch. A site that has the value writes it
-    /// out for all. The request is repeated until it has arrived. Only sites that read format 5 send and receive it.
+    /// The other site lacks a value under this key, because it could not apply a patch. A site that has the
+    /// value writes it out for all. The request is repeated until it has arrived. Since format 5.
     MissingValue(&'a Bytes),
-    /// The members without a link to the site, each with the time since which it has been sent nothing. This kind is only sent
-    /// to sites that can read format 5.
+    /// The members without a link to the site, each with the time since which it has been sent nothing. This
+    /// kind is only sent to sites that can read format 5.
     Absent {
         /// The wall clock.
         time: u64,
@@ -74,8 +74,8 @@ pub enum Message<'a> {
         /// The requests by number. One without commands cancels an earlier one with its number.
         requests: Vec<(u64, Task)>,
     },
-    /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins with all of them. Each
-    /// has true for a pattern, the name and the number. Since format 5.
+    /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins
+    /// with all of them. Each has true for a pattern, the name and the number. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
     /// The other site has buyers for a stock and lacks units. Since format 5.
     EscrowRequest {
@@ -97,12 +97,12 @@ pub enum Message<'a> {
         /// The encoded version of the other site, with the transfers that it has made and received.
         version: &'a Bytes,
     },
-    /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full does not remove them
-    /// first. Since format 5.
+    /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full
+    /// does not remove them first. Since format 5.
     ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
     /// The other site's clocks, twice a second. Since format 6.
     Clock(Reading),
-    /// The other site has refused a snapshot, and still lacks a part of it. This goes with every heartbeat. Since format 6.
+    /// The peer has refused a snapshot, and still lacks part of it. Sent with every heartbeat. Since format 6.
     Diverged(Divergence),
 }
 
@@ -119,7 +119,7 @@ pub struct Divergence {
     pub(crate) wants_snapshot: bool,
 }
 
-/// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
+/// A kind of traffic. A link keeps the order within each, and shares bandwidth. The numbers are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// Heartbeats and what goes with them. They go first.
@@ -153,7 +153,7 @@ impl<'a> Message<'a> {
         matches!(bytes, [1, ..])
     }
 
-    /// Returns true for an encoded [`Message::MissingValue`] or [`Message::Absent`]. They are repeated, so a busy link may skip them.
+    /// True for an encoded [`Message::MissingValue`] or [`Message::Absent`], which repeat and may be skipped.
     pub const fn is_periodic(message: &[u8]) -> bool {
         matches!(message, [7 | 8, ..])
     }
@@ -190,8 +190,8 @@ pub struct Hello {
     pub challenge: u128,
     /// The answer to the other end's challenge, if there was one.
     pub proof: ByteBuf,
-    /// The oldest and the newest format that the site can read. They follow the rest, which the first release with links
-    /// (format 4) ignores. It sends none itself.
+    /// The oldest and the newest format that the site can read. They follow the rest, which the first release
+    /// with links (format 4) ignores. It sends none itself.
     #[serde(skip, default = "first_release")]
     pub formats: (u8, u8),
     /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.

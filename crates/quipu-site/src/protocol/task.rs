@@ -13,7 +13,8 @@ pub struct Task {
     pub database: usize,
     /// The commands. There are none if the client does not wait any more.
     pub commands: Vec<Vec<ByteBuf>>,
-    /// The watched keys of a transaction, as they are stored, each with the [digest](crate::Site::watch_digest) that the client relies on.
+    /// The watched keys of a transaction, as they are stored, each with the
+    /// [digest](crate::Site::watch_digest) that the client relies on.
     pub watched: Option<Vec<(ByteBuf, [u8; 20])>>,
     /// The user of the client, if the home must check what the commands do. Otherwise empty.
     pub user: String,
@@ -76,8 +77,8 @@ pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be counted already. It is
-/// the first command.
+/// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be
+/// counted already. It is the first command.
 pub fn begins_batch(args: &[&[u8]]) -> bool {
     CommandSpec::find(args).is_some_and(|command| command.begins_batch(&args[1..]))
 }

@@ -8,16 +8,16 @@ use quipu_store::{Frame, FrameError, Receipt, Store};
 /// Frames that arrived before something that their authors had seen.
 #[derive(Clone, Debug, Default)]
 pub struct CausalBuffer {
-    /// Waiting frames by author and first number. Only the first of each author can be the next to apply, so thousands can
-    /// wait without being tried again and again.
+    /// Waiting frames by author and first number. Only the first of each author can be the next to apply, so
+    /// thousands can wait without being tried again and again.
     early: BTreeMap<ReplicaId, BTreeMap<u64, Frame>>,
     /// The author whose first waiting frame is stuck.
     stuck: Option<ReplicaId>,
 }
 
 impl CausalBuffer {
-    /// Applies a frame to the store, and then all waiting frames that it unblocks. Returns the frames that belong in the
-    /// WAL, in order: the applied ones, and the store's own changes from before and between them.
+    /// Applies a frame to the store, and then all waiting frames that it unblocks. Returns the frames that
+    /// belong in the WAL, in order: the applied ones, and the store's own changes before and among them.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
@@ -39,7 +39,7 @@ impl CausalBuffer {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Applies the waiting frames after the store has learned changes in another way. Returns the frames for the WAL.
+    /// Applies the waiting frames after the store has got changes otherwise. Returns the frames for the WAL.
     pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
@@ -53,8 +53,8 @@ impl CausalBuffer {
         self.early.get(&self.stuck?)?.values().next()
     }
 
-    /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the frames
-    /// for the WAL, or none if some are missing.
+    /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the
+    /// frames for the WAL, or none if some are missing.
     pub(super) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
         let frames = self.stuck.and_then(|incarnation| self.early.get_mut(&incarnation));
@@ -101,7 +101,7 @@ impl CausalBuffer {
         }
     }
 
-    /// Applies a frame and adds it to `learned`, after the store's own changes that came first. Returns true if it has to wait.
+    /// Applies a frame and adds it to `learned`, after earlier own changes. Returns true if it has to wait.
     fn add(&mut self, store: &mut Store, frame: Frame, learned: &mut Vec<Frame>) -> Result<bool, FrameError> {
         match store.receive(&frame.bytes)? {
             Receipt::Known => return Ok(false),

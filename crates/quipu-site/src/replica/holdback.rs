@@ -1,7 +1,7 @@
 //! Own frames that no other site may get before they are durable.
 //!
-//! After a crash, a home must know the results that it has sent. After a power cut, a site must know which units of a stock it has
-//! sold or transferred, or it would sell them again.
+//! After a crash, a home must know the results that it has sent. After a power cut, a site must know which
+//! units of a stock it has sold or transferred, or it would sell them again.
 
 use crate::wal::Wal;
 
@@ -12,7 +12,7 @@ pub(crate) struct Holdback {
     results: u64,
     /// The end of the WAL after the latest sale or transfer.
     escrow: u64,
-    /// True while a start would count the data directory as behind. Results may then leave before they are durable.
+    /// True while a start would count the directory as behind. Results may then leave unsynced.
     is_marked: bool,
     has_withheld: bool,
 }

@@ -1,5 +1,5 @@
-//! The sites of the cluster: their names and addresses. They are a hash under a reserved key, so that all sites share
-//! them. The empty name holds the cluster's number, and names that begin with a zero byte belong to the store.
+//! The sites of the cluster: their names and addresses. They are a hash under a reserved key, shared by all
+//! sites. The empty name holds the cluster's number, and names starting with a zero byte belong to the store.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The local replica: the way of changes into the store and the WAL, and whether clients may use the content.
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
-//! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that must be durable before they are sent.
+//! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store.
 //!
 //! Imports: `clock`, `protocol`, `settings`, `wal`.
@@ -52,12 +52,12 @@ pub(crate) struct Replica {
     refusal: Option<Refusal>,
     /// The version that the content must reach after a snapshot has replaced it.
     target: Option<VersionVector>,
-    /// The time from which the site may ask for a snapshot because of a stuck frame, or 0 before the first tick.
+    /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
     next_request: u64,
 }
 
 impl Replica {
-    /// Creates the state for a store that was read from disk. A store without a cluster founds one, or waits for its content.
+    /// Creates the state for a store read from disk. One without a cluster founds one, or waits for data.
     pub(crate) fn new(store: &mut Store, buffer: CausalBuffer, settings: Settings, seed: u64) -> Self {
         let mut replica = Self {
             rng: fastrand::Rng::with_seed(seed),
@@ -107,7 +107,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if the site should ask a peer with this version for a snapshot now, because a frame is stuck.
+    /// Returns true if the site should ask a peer with this version for a snapshot now, for a stuck frame.
     pub(crate) fn requests_snapshot(&mut self, theirs: &VersionVector, now: Now) -> bool {
         let is_helpful = self.buffer.stuck().is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
         let is_due = is_helpful && now.steady >= self.next_request;
@@ -127,8 +127,8 @@ impl Replica {
         self.holdback.take_withheld()
     }
 
-    /// Writes this site's address into the list of members, unless it is already there or the site may not write yet. Others may
-    /// have forgotten the site while it was away.
+    /// Writes this site's address into the list of members, unless it is already there or the site may not
+    /// write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
         let may_write = !(self.is_loading() || self.only_reads || self.clock.is_unverified());
         if may_write && !members::has_address(store, &self.settings.address) {
@@ -147,7 +147,7 @@ impl Replica {
         self.refusal == Some(Refusal::Loading)
     }
 
-    /// Returns `None` unless a snapshot has replaced the content, and then whether the frames that complete it have arrived.
+    /// Returns `None` unless a snapshot has replaced the content, and then whether its last frames are here.
     pub(crate) fn has_reached_target(&self, store: &Store) -> Option<bool> {
         self.target.as_ref().map(|target| store.knows(target))
     }
@@ -226,7 +226,7 @@ impl Cx<'_> {
         self.replica.rng.u64(range)
     }
 
-    /// Receives a frame of another site. It goes to the WAL once it is applied, after this site's own changes so far.
+    /// Receives a peer's frame. It goes to the WAL once it is applied, after this site's own changes.
     pub(crate) fn learn(&mut self, frame: Vec<u8>) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;
@@ -274,8 +274,8 @@ impl Cx<'_> {
         self.replica.refusal = Some(Refusal::Loading);
     }
 
-    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has them, because
-    /// the author of a flush lacked them.
+    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has
+    /// them, because the author of a flush lacked them.
     fn free_stuck(&mut self) {
         if self.replica.buffer.stuck().is_some() {
             self.commit();

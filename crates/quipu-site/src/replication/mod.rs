@@ -1,6 +1,6 @@
 //! Links to other sites: what each site has, and the frames or the snapshot that it is sent.
 //!
-//! `peers.rs` has the handshake, the state of each site and what its link carries. `progress.rs` chooses a site's next frames.
+//! `peers.rs` has the handshake, and each site's state and link. `progress.rs` chooses the next frames.
 //!
 //! Imports: `protocol`, `replica`, `settings`, `wal`.
 

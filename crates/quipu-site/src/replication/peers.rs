@@ -16,8 +16,8 @@ use crate::settings::ON_SHARED_LOG;
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
 pub(crate) const MAX_SILENCE: u64 = 2000;
 
-/// Time for which a site may lack changes that the WAL no longer has, before it receives a snapshot, in milliseconds. Another
-/// site could have the changes.
+/// Time for which a site may lack changes that the WAL no longer has, before it receives a snapshot, in
+/// milliseconds. Another site could have the changes.
 const GAP: u64 = 2000;
 
 /// The other sites. One that is joining is linked, but no member yet.
@@ -120,8 +120,8 @@ impl Peers {
         peers.map(|(_, peer)| peer.needed(store)).fold(if has_stranger { 0 } else { u64::MAX }, u64::min)
     }
 
-    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site without others
-    /// could be a copy of another such site, and both would fold the same increments.
+    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
+    /// site without others could be a copy of another such site, and both would fold the same increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
         if !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
@@ -205,7 +205,7 @@ impl Peers {
         self.started
     }
 
-    /// Returns the time since the latest sign of a site in milliseconds, or `None` if it is neither this one nor linked.
+    /// Returns the time since a site's latest sign in ms, or `None` if it is neither this one nor linked.
     pub(crate) fn silence_of(&self, site: &str, store: &Store) -> Option<u64> {
         if site == store.id().node.as_str() {
             return Some(0);
@@ -248,9 +248,9 @@ pub struct Peer {
     reads: u8,
     progress: FrameProgress,
     known: u64,
-    /// The first position of our WAL that a `FLUSHALL` of the site can need, because its author may have lacked the frame.
+    /// The first WAL position that a `FLUSHALL` of the site can need, as it may have lacked the frame.
     needed: u64,
-    /// A version of the site, and what it then had of our WAL. The rest is needed until all of this version is here.
+    /// A version of the site, and what it then had of the WAL. The rest is needed until this version is here.
     reached: Option<(VersionVector, u64)>,
     heard: u64,
     arrived: u64,
@@ -267,14 +267,14 @@ pub struct Peer {
     snapshot_version: VersionVector,
     /// The end of the WAL when that snapshot began.
     snapshot_until: Option<u64>,
-    /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot in any case.
+    /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot.
     gap: Option<u64>,
     /// The number of the latest [`Message::ReadKeys`] that the site was sent.
     read_keys: u64,
 }
 
-/// The [classes](crate::Class) whose earlier messages still wait in a link. The site adds no more to them, but goes on sending
-/// heartbeats.
+/// The [classes](crate::Class) whose earlier messages still wait in a link. The site adds no more to them,
+/// but goes on sending heartbeats.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     /// True if frames or parts of a snapshot wait.
@@ -298,7 +298,7 @@ enum Transfer {
     #[default]
     None,
     Wanted,
-    /// The next chunk, the incarnation of the store that the snapshot comes from, and how often it had been flushed.
+    /// The next chunk, the incarnation of the snapshot's store, and how often it had been flushed.
     Chunk(Cursor, ReplicaId, u64),
 }
 
@@ -407,7 +407,7 @@ impl Peer {
         self.heard = time;
     }
 
-    /// Notes the time in a clock reading. Later messages about absent members would seem outdated if it has gone back.
+    /// Notes the time in a clock reading. Later reports of absences would seem outdated if it went back.
     pub(crate) fn note_time(&mut self, time: u64) {
         if self.absent.0 > time.saturating_add(MAX_CLOCK_SKEW) {
             self.absent = Default::default();
@@ -430,7 +430,7 @@ impl Peer {
             self.heard = cx.store.now();
             self.arrived = sent;
             self.incarnation = Some(incarnation);
-            // Until all of the version is known here, a later expiry that was set before this time may be missing.
+            // Until the version is here, a later expiry that was set before this time may be missing.
             if cx.store.knows(&version) {
                 // A site takes back a time that is further ahead.
                 self.time = time.min(cx.now.wall.saturating_add(MAX_CLOCK_SKEW));
@@ -458,7 +458,7 @@ impl Peer {
         cx.send(name, &Message::Heartbeat { incarnation, version, time, sent, arrived: self.arrived });
     }
 
-    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the WAL cannot be read.
+    /// Sends what the site lacks, unless the shared log brings them. Returns false if a read fails.
     pub(crate) fn send_frames(&mut self, name: NodeName, room: usize, cx: &mut Cx<'_>) -> bool {
         let me = cx.name();
         let sendable = cx.sendable();
@@ -503,7 +503,7 @@ impl Peer {
     /// Sends the next part of the snapshot. The frames since its beginning are sent afterwards, as usual.
     ///
     /// # Errors
-    /// This site has received a snapshot itself meanwhile. The link ends, and the transfer begins again later.
+    /// This site got a snapshot itself meanwhile. The link ends, and the transfer begins again later.
     pub(crate) fn send_snapshot(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) -> Result<(), Reason> {
         if matches!(self.transfer, Transfer::Wanted) {
             self.snapshot_until = Some(cx.wal.end());
@@ -513,7 +513,7 @@ impl Peer {
             _ if self.is_idle => {}
             Transfer::None => {}
             Transfer::Wanted => {
-                // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames of the WAL.
+                // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames.
                 self.snapshot_version = cx.store.version();
                 cx.send(to, &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())));
                 self.transfer = Transfer::Chunk(Cursor::default(), cx.store.id(), cx.store.flushes());
@@ -535,7 +535,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Stops waiting for the site to confirm a snapshot, so that it gets another one if it still lacks changes.
+    /// Stops waiting for the site to confirm a snapshot, so that it gets another if it lacks changes.
     pub(crate) fn forget_snapshot(&mut self) {
         self.snapshot_version = VersionVector::default();
         self.snapshot_until = None;
@@ -556,8 +556,8 @@ impl Peer {
         self.reported().includes(&self.snapshot_version)
     }
 
-    /// Returns true if the site lacks changes that the WAL no longer has, and nobody else has sent them for a while. This
-    /// happens if the site was forgotten and returns, or if its directory is an old backup.
+    /// Returns true if the site lacks changes that the WAL no longer has, and nobody else has sent them for a
+    /// while. This happens if the site was forgotten and returns, or if its directory is an old backup.
     fn has_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
             self.gap.take_if(|since| *since != 0);
@@ -590,7 +590,7 @@ mod tests {
     use crate::testing::{Host, store};
     use crate::{Settings, Wal};
 
-    /// Over a slow link, a joining site dials several times, and has its snapshot before the last handshake ends.
+    /// Over a slow link, a joining site dials repeatedly, and has its snapshot before one handshake ends.
     #[test]
     fn a_late_handshake_of_a_joining_site_is_not_a_second_site() {
         let mut paris = Host::new("paris");
@@ -607,7 +607,7 @@ mod tests {
         assert!(paris.link(&Hello { incarnation: store("tokyo", 2).id(), ..late }).is_err());
     }
 
-    /// The site can have flushed before it received a frame. Its flush can arrive after its heartbeat, and then needs the frame.
+    /// A flush can arrive after a later heartbeat, and then needs the frames that its author lacked.
     #[test]
     fn the_wal_is_kept_until_all_that_a_site_had_is_here() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);

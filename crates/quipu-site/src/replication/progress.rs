@@ -1,15 +1,15 @@
 //! The selection of frames to send to each peer.
 //!
-//! Every site keeps a WAL: the frames that it made or received, in the order in which it learned them. This order is
-//! causal, so a site sends its WAL to each peer in order and leaves out what the peer has. Two rules apply:
+//! Every site keeps a WAL: the frames that it made or received, in the order in which it learned them. This
+//! order is causal, so a site sends its WAL to each peer in order and skips what it has. Two rules apply:
 //!
 //! - **A site's own frames go out at once**, to every peer.
-//! - **Frames of others are passed on only if the peer still lacks them after a while.** Normally their authors deliver
-//!   them. If a link is cut, they arrive through a third site.
+//! - **Frames of others are passed on only if the peer still lacks them after a while.** Normally their
+//!   authors deliver them. If a link is cut, they arrive through a third site.
 //!
-//! A frame can therefore arrive before one that its author had seen. The receiver keeps it until the missing one arrives.
-//! Peers report regularly what they have, and which heartbeat they last received. Frames that a peer lacks although it has
-//! received a later heartbeat were lost, and are sent again. Duplicates are ignored.
+//! A frame can therefore arrive before one that its author had seen. The receiver keeps it until the missing
+//! one arrives. Peers report regularly what they have, and which heartbeat they last received. Frames that a
+//! peer lacks despite a later heartbeat were lost, and are sent again. Duplicates are ignored.
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::Frame;
@@ -22,7 +22,7 @@ const PASS_ON_AFTER: u64 = 300;
 /// Time without progress of a peer after which everything that it lacks is sent again, in milliseconds.
 const AGAIN_AFTER: u64 = 1500;
 
-/// Bytes in flight that add a millisecond to [`AGAIN_AFTER`]. A peer confirms a frame only once it has applied and written it.
+/// Bytes in flight that add a millisecond to [`AGAIN_AFTER`]. A peer confirms only written frames.
 const BYTES_PER_MS: u64 = 10_000;
 
 /// Number of bytes in flight to a peer at which sending pauses.
@@ -58,7 +58,7 @@ pub(crate) struct FrameProgress {
     lacked: Option<Lacked>,
 }
 
-/// The header of a frame in the WAL. Every heartbeat is compared with it, and a large frame would take long to read again.
+/// The header of a frame in the WAL. Every heartbeat is compared with it, and rereading a frame is slow.
 #[derive(Clone, Debug)]
 struct Lacked {
     position: u64,
@@ -69,9 +69,9 @@ struct Lacked {
 }
 
 impl FrameProgress {
-    /// Records the version that the peer reports at the time `now`, in milliseconds. `peer` is the id that it writes
-    /// as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The clock of this site
-    /// measures all times, and never goes back.
+    /// Records the version that the peer reports at the time `now`, in milliseconds. `peer` is the id that it
+    /// writes as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The
+    /// clock of this site measures all times, and never goes back.
     pub(crate) fn note_version(&mut self, peer: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
         if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
@@ -93,7 +93,7 @@ impl FrameProgress {
         self.in_flight = 0;
     }
 
-    /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not show that they are lost.
+    /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
     pub(crate) const fn note_queued(&mut self, now: u64) {
         self.sent = now;
         self.in_transit = now;
@@ -120,8 +120,8 @@ impl FrameProgress {
         self.is_reading
     }
 
-    /// Passes the frames to `send` that are to be sent now: at most `limit` bytes and one frame more. `me` is the name of
-    /// this site, whose own frames may be sent up to the position `until`. Returns the size of these frames.
+    /// Passes the frames to `send` that are to be sent now: at most `limit` bytes and one frame more. `me`
+    /// names this site, whose own frames may be sent up to the position `until`. Returns their size.
     ///
     /// # Errors
     /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
@@ -232,8 +232,8 @@ impl FrameProgress {
         Ok(None)
     }
 
-    /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes until it
-    /// gets that one from another site. `version` is the version of everything up to the WAL's end.
+    /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes
+    /// until it gets that one from another site. `version` is the version of everything up to the WAL's end.
     pub(crate) fn lacks_forgotten(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
         if self.incarnation.is_none() {
             return false;

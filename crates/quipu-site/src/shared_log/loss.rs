@@ -1,7 +1,8 @@
 //! Messages that the engine has removed although no snapshot covers them: a *gap*.
 //!
-//! A retention limit or a purge leaves a gap. Only a newer snapshot closes it, and only a site that has all changes may write that:
-//! one that had read the messages, or that has caught up with every other member since. Until then, no new site serves clients.
+//! A retention limit or a purge leaves a gap. Only a newer snapshot closes it, and only a site that has all
+//! changes may write that: one that had read the messages, or that has caught up with every other member
+//! since. Until then, no new site serves clients.
 
 use super::show;
 use crate::protocol::{IN_SYNC, Now};
@@ -45,7 +46,7 @@ impl Loss {
         self.until = self.until.max(position);
     }
 
-    /// Notes that there is no gap. `read` is the position of the last message that was read, unless the site lacks a snapshot.
+    /// Notes that there is no gap. `read` is the last position read, unless the site lacks a snapshot.
     pub(super) fn note_closed(&mut self, read: Option<u64>, cx: &mut Cx<'_>) {
         self.read = read.map_or(self.read, |read| read.max(self.until));
         if self.since.take().is_some() {
@@ -53,8 +54,8 @@ impl Loss {
         }
     }
 
-    /// Notes that there is a gap. Returns true if the site must read the shared log again: a new session finds the newest
-    /// snapshot, and appends the lost frames that this site has.
+    /// Notes that there is a gap. Returns true if the site must read the shared log again: a new session
+    /// finds the newest snapshot, and appends the lost frames that this site has.
     pub(super) fn note_gap(&mut self, cx: &mut Cx<'_>) -> bool {
         if self.has_missed() && self.reread < self.until {
             self.reread = self.until;
@@ -74,7 +75,7 @@ impl Loss {
         self.read < self.until
     }
 
-    /// Returns true if this site may write the snapshot that closes a gap. `is_first` is true for the site that usually writes them.
+    /// Returns true if this site may write a snapshot that closes a gap. `is_first` marks the usual writer.
     pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &Cx<'_>) -> bool {
         let Some(since) = self.since else { return false };
         let has_waited = cx.now.steady >= since.steady + DELAY;

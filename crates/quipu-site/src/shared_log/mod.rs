@@ -1,21 +1,21 @@
 //! Replication through a log that all sites share. An engine such as NATS JetStream keeps it.
 //!
-//! Each site appends its frames, and reads those of all others in one order. The shared log takes the place of links for
-//! frames and snapshots. Everything else still goes over links. These rules make it safe:
+//! Each site appends its frames, and reads those of all others in one order. The shared log takes the place
+//! of links for frames and snapshots. Everything else still goes over links. These rules make it safe:
 //!
-//! - **An append names the site's previous message.** The engine refuses it if that is no longer the site's last one. So the
-//!   frames of a site are in order, and an earlier process of the site cannot add to them.
-//! - **Each session begins with an empty message**, and the site reads up to it before it appends frames. Then it knows
-//!   which of its earlier messages have arrived.
-//! - **The engine can lose its end**, for example in a power cut, and then uses positions again. So each session compares the
-//!   last message that was read. If it is another one, the site reads all messages again and appends what is missing.
-//! - **Messages are removed only if the snapshot before the newest one covers them.** Sites that were online can then read on.
-//! - **The shared log belongs to the cluster that its first message names,** even if two sites begin at the same time.
+//! - **An append names the site's previous message.** The engine refuses it if that is no longer the site's
+//!   last one. So the frames of a site are in order, and an earlier process of the site cannot add to them.
+//! - **Each session begins with an empty message**, and the site reads up to it before it appends frames.
+//!   Then it knows which of its earlier messages have arrived.
+//! - **The engine can lose its end**, for example in a power cut, and then uses positions again. So each
+//!   session compares the last message read. If it differs, the site rereads all and appends what is missing.
+//! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on.
+//! - **The shared log belongs to the cluster that its first message names,** even if two sites race.
 //!
-//! Read-only sites append nothing, are no members and have no links. Others do not know them, so there can be any number.
+//! Read replicas append nothing, are no members and have no links. Nobody knows them, so there can be many.
 //!
-//! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots, `parts.rs` splits large
-//! contents, `loss.rs` handles messages that the engine has removed, and `keepalive.rs` absent members.
+//! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
+//! `parts.rs` splits contents, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `settings`, `snapshot`.
 
@@ -50,14 +50,14 @@ const DAMAGED: &str = "a damaged snapshot";
 const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
     start the site with an empty data directory";
 
-/// Time for which a site may lack changes of the newest snapshot before it loads that, in milliseconds. They can be in a message
-/// that comes later.
+/// Time for which a site may lack changes of the newest snapshot before it loads that, in milliseconds. They
+/// can be in a message that comes later.
 const GAP: u64 = 2000;
 
 /// Bounds of the time before the next session, in milliseconds.
 const RETRY: std::ops::Range<u64> = 100..500;
 
-/// Time after which an engine has its messages on disk, in milliseconds. Until then, the sites must be able to append them again.
+/// Time after which an engine has its messages on disk, in ms. Until then, sites must be able to resend them.
 const SYNCED_AFTER: u64 = 300_000;
 
 /// The shared log as a site sees it.
@@ -68,14 +68,14 @@ pub(crate) struct SharedLog {
     next_session: u64,
     /// The position of the message that began the session.
     fence: u64,
-    /// The site whose message was the first one of all. It founds the cluster, unless it belongs to one already.
+    /// The site that sent the very first message. It founds the cluster, unless it has one.
     founder: Option<NodeName>,
-    /// The number of the cluster to which the shared log belongs, or 0 if it is not known yet. Messages of others are ignored.
+    /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
     /// The frames of the shared log, as if it were a peer that has another incarnation in each session.
     progress: FrameProgress,
     incarnation: u64,
-    /// The position of this site's WAL up to which the shared log has certainly kept everything, the next such position, and its time.
+    /// The WAL position up to which the shared log is durable, the next such position, and its time.
     kept: (u64, u64, u64),
     /// The position of this site's last message.
     own: u64,
@@ -130,11 +130,11 @@ struct Mark {
 /// The beginning of a message's content. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
-    /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the cluster that its site
-    /// founds.
+    /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the
+    /// cluster that its site founds.
     cluster: u64,
     incarnation: ReplicaId,
-    /// A number that makes the message another one than all others. Otherwise the loss of what came before could be overlooked.
+    /// A number that makes the message unique. Otherwise the loss of what came before could be overlooked.
     number: u64,
     /// The newest snapshot that the site has made: its position and encoded version.
     #[serde(borrow)]
@@ -206,7 +206,7 @@ impl SharedLog {
     /// Returns the position of the site's WAL from which the shared log may need frames again.
     pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> u64 {
         if cx.replica.only_reads() {
-            // The directory can be that of a member which will write again, and whose last frames the shared log lacks.
+            // The directory can be a member's that will write again, whose last frames the shared log lacks.
             let _ = self.progress.pass_known(cx.wal);
         }
         let (kept, next, since) = self.kept;
@@ -372,7 +372,7 @@ impl SharedLog {
         }
     }
 
-    /// Appends a content, whose frames go up to the version `last`. A site without a cluster names the one that it would found.
+    /// Appends frames up to the version `last`. A site without a cluster names the one it would found.
     fn append(&mut self, founded: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
         self.messages += 1;
         self.keepalives.note_made(self.messages, cx.store.now());
@@ -529,7 +529,7 @@ impl SharedLog {
         }
     }
 
-    /// Begins a session that loads the newest snapshot, if that has changes which never arrived here. Returns true in that case.
+    /// Begins to load the newest snapshot, if that has changes that are missing here. Returns true then.
     fn reload_if_behind(&mut self, cx: &Cx<'_>) -> bool {
         if !self.lacks_snapshot(cx.store) {
             self.behind_since = None;
@@ -558,7 +558,7 @@ impl SharedLog {
         self.newest.as_ref().map_or(0, |newest| newest.position)
     }
 
-    /// Loads the whole snapshot if this site lacks changes that may be nowhere else, and otherwise reads the messages.
+    /// Loads the whole snapshot if this site lacks changes that may be nowhere else, or else reads messages.
     fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), String> {
         let title: Option<Title<'_>> = title.map(postcard::from_bytes).transpose().map_err(|_| DAMAGED)?;
         let position = title.as_ref().map_or(0, |title| title.mark.position);

@@ -22,12 +22,12 @@ const MIN_PART: usize = 16 << 10;
 /// The time of an append below which parts grow, in milliseconds. They shrink above twice this time.
 const FAST: u64 = 750;
 
-/// Time without a further part after which a content is dropped, in milliseconds. Its author's session has ended by then.
+/// Time without a new part after which a content is dropped, in ms. Its author's session has ended.
 const PART_TIMEOUT: u64 = 60_000;
 
 /// The content that this site appends.
 ///
-/// An append times out if its message takes too long, so the size of the parts follows the speed of the connection.
+/// An append times out if its message takes too long, so the part size follows the connection's speed.
 pub(super) struct OutgoingContent {
     content: Vec<u8>,
     sent: usize,
@@ -96,7 +96,7 @@ impl OutgoingContent {
     }
 }
 
-/// The contents of which only the first parts were read: at most one of each site, with the time of its latest part.
+/// The incomplete contents: at most one of each site, with the time of its latest part.
 #[derive(Default)]
 pub(super) struct Incoming(BTreeMap<NodeName, (u64, Vec<u8>)>);
 

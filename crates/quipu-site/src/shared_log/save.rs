@@ -39,7 +39,7 @@ pub(super) struct Saver {
 struct Saving {
     mark: Mark,
     version: VersionVector,
-    /// The incarnation of the store, and how often it had been flushed. If one changes, the snapshot begins again.
+    /// The incarnation of the store, and its number of flushes. If one changes, the snapshot begins again.
     source: (ReplicaId, u64),
     next: SaveStep,
     size: u64,
@@ -75,14 +75,14 @@ impl Saver {
         self.grown = 0;
     }
 
-    /// Returns true if this site should save a snapshot. `is_first` is true for the site that usually saves them.
+    /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them.
     pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
         let has_grown = self.grown > cx.replica.settings().snapshot_after.max(self.size);
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
-    /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the position of the newest
-    /// complete one, and the shared log has the WAL up to `known`.
+    /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the
+    /// position of the newest complete one, and the shared log has the WAL up to `known`.
     pub(super) fn tick(&mut self, begin: Option<Mark>, newest: u64, known: u64, cx: &mut Cx<'_>) {
         match (&mut self.saving, begin) {
             // An older snapshot must not take the place of one that another site has completed meanwhile.
@@ -96,7 +96,7 @@ impl Saver {
         }
     }
 
-    /// Saves the next part. `read` is the last message that was read. Returns the position and the version of a complete snapshot.
+    /// Saves the next part. `read` is the last message read. Returns a finished one's position and version.
     pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
         cx.commit();
         let saving = self.saving.as_mut()?;

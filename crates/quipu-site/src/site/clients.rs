@@ -1,4 +1,4 @@
-//! The methods with which the host runs the commands of its clients at the right site. `home/` implements them.
+//! The methods with which the host runs its clients' commands at their sites. `home/` implements them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use crate::replica::{Cx, Refusal};
 use crate::wal::Wal;
 
 impl Site {
-    /// Returns the reason for which a command is refused, if there is one. `grows` is true if it can need more memory.
+    /// Returns why a command is refused, if it is. `grows` is true if it can need more memory.
     #[inline]
     pub fn refusal(&self, grows: bool) -> Option<Refusal> {
         self.replica.refusal(grows)
@@ -41,7 +41,7 @@ impl Site {
         routing::place(&self.store, CommandCall { database, command, arguments }, reads_here)
     }
 
-    /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
+    /// Returns a key's place. The global home counts if it `decides`, a prefix's also if `is_bound`.
     pub fn place_of(&self, key: &[u8], decides: bool, is_bound: bool) -> Place {
         routing::place_of(&self.store, key, decides, is_bound)
     }
@@ -51,7 +51,7 @@ impl Site {
         self.homes.readiness.is_here(place, &self.store, &self.replica)
     }
 
-    /// Returns the error for a command that a script or a transaction cannot run here, because its keys have another home.
+    /// Returns the error for a command of a script or a transaction whose keys have another home.
     pub fn refuse_elsewhere(
         &self,
         database: Database,
@@ -83,8 +83,8 @@ impl Site {
         Ok(self.homes.requests.open(task, &mut self.store, &self.replica, now))
     }
 
-    /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise returns the number of
-    /// the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
+    /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
+    /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let Self { store, replica, peers, homes, .. } = self;
         homes.wait(task, TaskScope { store, replica, peers, out: &mut Vec::new() }, now)
@@ -96,8 +96,8 @@ impl Site {
         self.homes.serve_blocked(&self.peers, cx);
     }
 
-    /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an element that is on its
-    /// way, or an empty reply. Otherwise there is none.
+    /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an
+    /// element that is on its way, or an empty reply. Otherwise there is none.
     pub fn end_waiting(&mut self, number: u64) -> bool {
         let Homes { requests, blocked, .. } = &mut self.homes;
         requests.withdraw(number, Withdrawal::TimedOut, blocked, &mut self.store, &self.replica);
@@ -110,8 +110,8 @@ impl Site {
         requests.withdraw(number, Withdrawal::Cancelled, blocked, &mut self.store, &self.replica);
     }
 
-    /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
-    /// that was moved to another list stays there, where programs look for unfinished work.
+    /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end
+    /// from which it came. One moved to another list stays there, where programs look for unfinished work.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
         executor::put_back(task, reply, &mut self.store);
     }
@@ -141,8 +141,8 @@ impl Site {
         self.homes.readiness.states(&self.store, &self.peers)
     }
 
-    /// Notes that the data directory may lack changes that other sites have. Call it before the first tick. As a home, the site then
-    /// decides nothing until it has caught up with every member.
+    /// Notes that the data directory may lack changes that other sites have. Call it before the first tick.
+    /// As a home, the site then decides nothing until it has caught up with every member.
     pub fn note_behind(&mut self) {
         if !self.only_reads() {
             self.homes.readiness.note_behind(&mut self.store);
@@ -154,18 +154,18 @@ impl Site {
         self.homes.readiness.is_behind()
     }
 
-    /// Notes whether the next start would call [`Site::note_behind`]. Meanwhile, other sites may have results that the WAL lacks.
+    /// Notes whether a start would call [`Site::note_behind`]. Meanwhile, peers may have unlogged results.
     pub const fn note_marked(&mut self, is_marked: bool) {
         self.replica.note_marked(is_marked);
     }
 
-    /// Returns true if the site can pass its homes on although its WAL cannot be written: it may send all its frames.
+    /// Returns true if the site can pass its homes on despite an unwritable WAL: it may send all its frames.
     pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().allows_unwritten(wal)
             && self.homes.readiness.decides(&self.store, &self.replica)
     }
 
-    /// Moves the homes of this site, which stops, to the linked member that has most of its WAL. Returns the name of that site.
+    /// Moves the homes of this stopping site to the linked member that has most of the WAL. Returns its name.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
         self.take_over(now);
@@ -174,19 +174,19 @@ impl Site {
         self.homes.readiness.hand_over(&mut self.store, sources, now)
     }
 
-    /// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.
+    /// Transfers all units of the stocks at some cells to another site. Returns false if none can.
     pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
         escrow::give_stocks_away(cells, &mut self.store, &self.peers)
     }
 
-    /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the home has already taken one
-    /// still get it. The others get no answer.
+    /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the
+    /// home has already taken one still get it. The others get no answer.
     pub fn recall_requests(&mut self) {
         self.homes.requests.recall(&mut self.homes.blocked, &mut self.store, &self.replica);
     }
 
-    /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result yet: true if its home is
-    /// linked. A home may have taken elements for these requests.
+    /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result
+    /// yet: true if its home is linked. A home may have taken elements for these requests.
     pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
         self.homes.requests.undrained().map(|home| home == self.name() || self.peers.is_linked(home))
     }
@@ -196,12 +196,12 @@ impl Site {
         self.homes.close();
     }
 
-    /// Returns the encoded requests that were sent and have no result, for the next start. Returns `None` if there are none.
+    /// Returns the encoded requests that were sent and have no result, for the next start, if there are any.
     pub fn save_orphans(&self) -> Option<Vec<u8>> {
         self.homes.orphans.save(&self.homes.requests, self.store.id())
     }
 
-    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if the bytes are damaged.
+    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if damaged.
     pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         self.homes.orphans.adopt(bytes, wal.end())
     }

@@ -11,7 +11,7 @@ use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
 impl Site {
-    /// Returns the first message to another site. `challenge` is random, and `proof` answers the other end's challenge.
+    /// Returns the first message to another site. `challenge` is random, and `proof` answers its challenge.
     pub fn hello(&self, challenge: u128, proof: Vec<u8>) -> Hello {
         Hello {
             site: self.name().to_string(),
@@ -38,12 +38,12 @@ impl Site {
         Ok(is_new)
     }
 
-    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A world that sends all messages in order has none.
+    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A world with one queue has none.
     pub fn note_backlog(&mut self, name: NodeName, backlog: Backlog) {
         self.peers.update(name, |peer| peer.note_backlog(backlog));
     }
 
-    /// Notes that a site counts as alive now, although a script at either end keeps its heartbeats from arriving.
+    /// Notes that a site counts as alive now, although a script at either end holds up its heartbeats.
     pub fn note_alive(&mut self, name: NodeName) {
         self.peers.update(name, |peer| peer.note_alive(self.store.now()));
     }
@@ -88,7 +88,7 @@ impl Site {
         self.membership.others().iter().copied().filter(|name| self.peer(*name).is_none())
     }
 
-    /// Returns the sites for which this one writes an older format than it could: they run an older release, or are not linked.
+    /// Returns the sites that keep this one on an older format: they run an older release, or are not linked.
     pub fn outdated(&self) -> &[NodeName] {
         if self.store.format() < self.replica.settings().format { self.membership.outdated() } else { &[] }
     }

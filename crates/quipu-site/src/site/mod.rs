@@ -1,9 +1,10 @@
 //! The state machine. It owns the parts, and calls them in the right order.
 //!
-//! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what links send and receive,
-//! and `clients.rs` what the host calls for its clients.
+//! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
+//! links send and receive, and `clients.rs` what the host calls for its clients.
 //!
-//! Imports: `clock`, `home`, `maintenance`, `protocol`, `replica`, `replication`, `settings`, `shared_log`, `snapshot`, `wal`.
+//! Imports: `clock`, `home`, `maintenance`, `protocol`, `replica`, `replication`, `settings`, `shared_log`,
+//! `snapshot`, `wal`.
 
 mod clients;
 mod links;
@@ -27,8 +28,8 @@ use crate::wal::Wal;
 
 /// One site of a replicated store.
 ///
-/// Commands of clients go straight to the [`store`](Site::store). The world calls [`Site::commit`] after each batch of
-/// them, and [`Site::step`] with everything else that happens. It carries out the effects in their order.
+/// Commands of clients go straight to the [`store`](Site::store). The world calls [`Site::commit`] after each
+/// batch of them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
     /// The content.
     pub store: Store,
@@ -71,8 +72,9 @@ impl Io<'_> {
 }
 
 impl Site {
-    /// Creates the site after its directory was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
-    /// client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author lacked what the snapshot has.
+    /// Creates the site after its directory was read. `seed` is a secret random number. Step [`Input::Tick`]
+    /// before the first client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author
+    /// lacked what the snapshot has.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
         let Opened { mut store, waiting, last_snapshot } = directory;
         let version = store.version();
@@ -122,8 +124,8 @@ impl Site {
         }
     }
 
-    /// Removes some expired values that no member can prolong any more. Returns true if there may be more. Each tick does
-    /// this once; a server can do it again between its clients.
+    /// Removes some expired values that no member can prolong any more. Returns true if there may be more.
+    /// Each tick does this once; a server can do it again between its clients.
     pub fn expire(&mut self, now: Now) -> bool {
         expiry::expire(&mut self.store, &self.replica, &mut self.peers, self.shared_log.as_ref(), now)
     }
@@ -133,14 +135,14 @@ impl Site {
         self.snapshots.request();
     }
 
-    /// Leaves the cluster and founds a new one of only this site. The sites of the old one refuse links to it.
+    /// Leaves the cluster and founds a new one of its own. The old one's sites refuse links to it.
     pub fn leave(&mut self, number: u64) {
         members::leave(&mut self.store, number);
-        // After damage to the earlier WAL, the site would be one of the old cluster again, and nobody would send what it lacks.
+        // After damage to the old WAL, the site would rejoin the old cluster, and nobody would fill the gap.
         self.snapshots.request();
     }
 
-    /// Removes a site from the members, so that the WAL is no longer kept for it. Returns false if it is none.
+    /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is none.
     ///
     /// # Errors
     /// The reason for which the site cannot be removed.
@@ -181,7 +183,7 @@ impl Site {
         self.store.id().node
     }
 
-    /// Returns true while the site does not have the content of its cluster: at first, and after a snapshot replaced it.
+    /// Returns true while the site lacks its cluster's content: at first, and after a snapshot replaced it.
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
@@ -203,7 +205,7 @@ impl Site {
         self.snapshots.is_receiving()
     }
 
-    /// Returns the position of the WAL up to which the shared log has everything, if the site uses one that can be reached.
+    /// Returns the WAL position up to which the shared log has everything, if the site uses a reachable one.
     pub fn known_to_shared_log(&self) -> Option<u64> {
         self.shared_log.as_ref()?.known()
     }
@@ -276,8 +278,8 @@ impl Site {
         }
     }
 
-    /// Sets the store's time for the next commands. A world with real clocks calls this before the first step, and before each batch
-    /// of commands. Until the first call, the site takes the wall clock as it is.
+    /// Sets the store's time for the next commands. A world with real clocks calls this before the first
+    /// step, and before each batch of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
         if !self.replica.clock().is_started() {
@@ -287,7 +289,7 @@ impl Site {
         self.store.set_time(now.wall);
     }
 
-    /// Tells the site whether its world has a connection to another one. On a slow link, the handshake alone takes seconds.
+    /// Tells the site whether its world has a connection. On a slow link, a handshake takes seconds.
     pub const fn expect_link(&mut self, is_connected: bool) {
         self.replica.expect_link(is_connected);
     }
@@ -297,7 +299,7 @@ impl Site {
         self.replica.take_clock_events()
     }
 
-    /// Returns true while the site waits for the clock of another one. Its world must hold back the commands of clients.
+    /// Returns true while the site waits for a peer's clock. Its world must hold back client commands.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()

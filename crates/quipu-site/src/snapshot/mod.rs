@@ -1,6 +1,6 @@
-//! Snapshots: a site saves one in its data directory, and receives one if it lacks more than the WAL of another site has.
+//! Snapshots: a site saves one on disk, and receives one if it lacks more than a peer's WAL has.
 //!
-//! `rejoin.rs` decides when a received snapshot is merged with the own content. Each peer sends its own (`replication/peers.rs`).
+//! `rejoin.rs` decides when a received snapshot is merged. `replication/peers.rs` sends them.
 //!
 //! Imports: `protocol`, `replica`, `replication`.
 
@@ -16,8 +16,8 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
 
-/// The snapshots that arrive, and those in the data directory. Each of these is named after the position up to which it covers
-/// the WAL.
+/// The snapshots that arrive, and those in the data directory. Each of these is named after the position up
+/// to which it covers the WAL.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
@@ -58,8 +58,8 @@ impl Snapshots {
         // After a flush there is little content, and a snapshot frees the disk.
         let is_needed = self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let is_free = self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
-        // Content from another site has changes that this one has not received yet. A start could not tell them from others, so
-        // that content is saved once they have arrived.
+        // Content from another site has changes that this one has not received yet. A start could not tell
+        // them from others, so that content is saved once they have arrived.
         if (is_long || is_needed) && is_free && cx.replica.has_reached_target(cx.store) != Some(false) {
             self.begin(peers, cx);
         }
@@ -102,8 +102,8 @@ impl Snapshots {
             .map_or(Ok(()), |snapshot| snapshot.add_chunk(chunk).map_err(Reason::damaged))
     }
 
-    /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its content is valid from
-    /// the version `target` on.
+    /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its
+    /// content is valid from the version `target` on.
     pub(crate) fn receive_end(
         &mut self,
         name: NodeName,
@@ -123,7 +123,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Replaces the content with a snapshot that is valid from the version `target` on. Returns false if that would lose changes.
+    /// Replaces the content with a snapshot valid from `target` on. Returns false if that would lose changes.
     pub(crate) fn install(
         &mut self,
         mut snapshot: Store,
@@ -140,7 +140,7 @@ impl Snapshots {
         is_used
     }
 
-    /// Lets clients use content that came from another site, once it is complete here and in the data directory.
+    /// Lets clients use a peer's content, once it is complete here and in the data directory.
     pub(crate) fn open_if_complete(&mut self, store: &mut Store, replica: &mut Replica) {
         if replica.has_reached_target(store) == Some(true) && self.awaited.is_none() {
             self.rejoin.end_merge();
@@ -166,7 +166,7 @@ impl Snapshots {
         !self.incoming.is_empty()
     }
 
-    /// Gives up the unfinished snapshot, because the content has been replaced. Clients wait until the directory has the new one.
+    /// Gives up the snapshot of the replaced content. Clients wait until the directory has the new one.
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
         self.begun = self.ended;
@@ -182,7 +182,7 @@ impl Snapshots {
         }
         cx.commit();
         if self.awaited.is_some() && self.ended >= Some(cx.wal.end()) && !cx.replica.only_reads() {
-            // A snapshot is known by its position, so the end of this one could not be told from that of the previous one.
+            // A snapshot is known by its position, so its end would look like that of the previous one.
             members::set_address(cx.store, &cx.replica.settings().address);
             cx.commit();
         }
@@ -197,7 +197,7 @@ impl Snapshots {
     }
 }
 
-/// Returns true if no change is lost when a store replaces the content. The shared log has what a read-only site lacks for a moment.
+/// Returns true if no change is lost when a store replaces the content. A read replica can reread the log.
 fn can_replace(store: &Store, cx: &Cx<'_>) -> bool {
     store.version().includes(&cx.store.version()) || cx.replica.only_reads()
 }
@@ -220,7 +220,7 @@ mod tests {
         assert!(paris.is_loading());
     }
 
-    /// After a flush the keys are in other positions, so the rest of the snapshot would not be the missing part.
+    /// After a flush the keys are elsewhere, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_begins_again_after_a_flush() {
         let mut paris = Host::new("paris");
@@ -243,7 +243,7 @@ mod tests {
         }
     }
 
-    /// The keys of the new store are in another order, so the rest of the snapshot would not be the missing part.
+    /// The new store orders its keys anew, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
         let mut paris = Host::new("paris");

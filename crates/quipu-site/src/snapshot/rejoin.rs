@@ -1,12 +1,13 @@
-//! Sites that each lack frames which the other's WAL no longer has, for example because they had forgotten each other.
+//! Sites that each lack frames which the other's WAL no longer has, such as after forgetting each other.
 //!
-//! Each sends the other a snapshot, and each refuses it, because it lacks a part of the own content. That is no reason to merge yet:
-//! a site that joins gets snapshots of different ages, and a third site can have the missing frames. A site *needs a merge* only if all
-//! its members are linked, and it has refused a snapshot of every site that has something of what it lacks.
+//! Each sends the other a snapshot, and each refuses it, because it lacks a part of the own content. That is
+//! no reason to merge yet: a site that joins gets snapshots of different ages, and a third site can have the
+//! missing frames. A site *needs a merge* only if all its members are linked, and it has refused a snapshot
+//! of every site that has something of what it lacks.
 //!
-//! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own content aside, loads the
-//! snapshot as usual, and merges the two before it saves them. The other sites then get the merged snapshot. A crash
-//! before the merge is saved leaves the old content in the data directory.
+//! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own
+//! content aside, loads the snapshot as usual, and merges the two before it saves them. The other sites then
+//! get the merged snapshot. A crash before the merge is saved leaves the old content in the data directory.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use crate::replication::{Peer, Peers};
 /// The first format whose releases merge snapshots.
 const MERGES: u8 = 6;
 
-/// Time for which a site must need a merge before it asks for one, in milliseconds. It hears of the other such sites meanwhile.
+/// Delay before a site asks for a merge that it needs, in ms. It hears of the other such sites meanwhile.
 const MERGE_DELAY: u64 = 1000;
 
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
@@ -79,7 +80,7 @@ impl Rejoin {
         is_partner
     }
 
-    /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
+    /// Merges any content that was set aside. Returns false if that fails, and nothing may be saved.
     pub(super) fn merge(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
         let Some(own) = self.unmerged.take() else { return true };
         cx.commit();
@@ -137,7 +138,7 @@ impl Rejoin {
         Ok(())
     }
 
-    /// Finds out whether only a merge can supply what the refused snapshots have. `others` are the other members.
+    /// Checks if only a merge can supply what the refused snapshots have. `others` are the other members.
     pub(crate) fn tick(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         let since = self.needs_merge.take();
         if self.refusals(peers).next().is_none() {
@@ -177,7 +178,7 @@ impl Rejoin {
         }
     }
 
-    /// Sends a peer the state of this site, unless there is nothing to report. `is_receiving` is true while a snapshot arrives.
+    /// Sends a peer this site's state, if it has news. `is_receiving` is true while a snapshot arrives.
     pub(crate) fn send(&self, name: NodeName, is_receiving: bool, peers: &Peers, cx: &mut Cx<'_>) {
         let has_refused = self.refusals(peers).any(|(other, _)| other == name);
         let state = Divergence {
@@ -207,7 +208,7 @@ impl Rejoin {
         self.refusals(peers).filter(|(_, refused)| refused.ours.is_some()).map(|(name, _)| name)
     }
 
-    /// Returns true if a peer's WAL or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
+    /// Returns true if a peer's WAL or snapshot may still supply a refused change. `version` is this site's.
     fn has_other_source(&self, version: &VersionVector, peers: &Peers) -> bool {
         let mut sources = peers.linked().filter(|(name, _)| self.diverged(peers).all(|other| other != *name));
         sources.any(|(_, peer)| {
@@ -217,8 +218,8 @@ impl Rejoin {
         })
     }
 
-    /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
-    /// have to be merged again.
+    /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the
+    /// results of two merges would have to be merged again.
     fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
         self.needs_merge.filter(|since| cx.now.steady >= since + MERGE_DELAY)?;
         let state = |name| self.state_of(name, peers).unwrap_or_default();

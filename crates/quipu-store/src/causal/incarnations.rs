@@ -1,7 +1,7 @@
 //! The incarnations of sites, and the changes that each incarnation had seen.
 //!
-//! An **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
-//! an incarnation is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
+//! An **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never
+//! reused. Inside the store an incarnation is a site-local 16-bit index. On the wire it is a [`ReplicaId`].
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -15,7 +15,8 @@ use crate::ordered;
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
 
-/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an earlier [position](History::position).
+/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an
+/// earlier [position](History::position).
 const LOST: u64 = 1 << 24;
 
 /// Minimum time between two computations of what all members have seen, in milliseconds.
@@ -85,7 +86,7 @@ impl Author<'_> {
     }
 }
 
-/// All known incarnations. For each one: its latest known change, and the changes of others that its latest frame had seen.
+/// The known incarnations, with their latest changes, and the changes that their latest frames had seen.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct History {
     ids: Vec<ReplicaId>,
@@ -93,7 +94,7 @@ pub(crate) struct History {
     index: BTreeMap<ReplicaId, Incarnation>,
     known: Vec<u64>,
     seen: Vec<Vec<u64>>,
-    /// For each incarnation, the latest change that all later incarnations of its site had seen at their beginning.
+    /// For each incarnation, the latest change that all later incarnations of its site began with.
     inherited: Vec<u64>,
     /// The times of changes since format 5. Snapshots contain them separately.
     #[serde(skip)]
@@ -102,7 +103,7 @@ pub(crate) struct History {
     settled: Settled,
 }
 
-/// The changes that all other sites had seen in their latest frames. Whatever arrives later from anybody has seen them, too.
+/// The changes that all other sites had seen in their latest frames. All later frames have seen them, too.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settled {
     /// True if there are no others.
@@ -159,7 +160,7 @@ impl History {
         self.times.of(dot)
     }
 
-    /// Records that what `by` had seen in its latest frame is as old as that frame, where the times are forgotten.
+    /// Records that what `by` had seen in its latest frame is as old as it, if its times are gone.
     pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
         for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]).filter(|(_, last)| **last > 0) {
             self.times.backdate(incarnation, *last, time);
@@ -200,22 +201,22 @@ impl History {
         self.index.get(&id).copied()
     }
 
-    /// Returns the dot of a change, if it is known. A sum of unknown increments can only come from damaged bytes, and no removal
-    /// could have seen it.
+    /// Returns the dot of a change, if it is known. A sum of unknown increments can only come from damaged
+    /// bytes, and no removal could have seen it.
     pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
         let incarnation =
             self.find(incarnation).filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
         Some(Dot::new(incarnation, number))
     }
 
-    /// Returns true if those of these incarnations that are new can be added, and a snapshot can be restored afterwards.
+    /// Returns true if the new incarnations among these can be added, and a snapshot can be restored then.
     pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
         let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
     }
 
-    /// Returns the number of changes that this store knows when it applies one: each later one has a higher number. This depends only
-    /// on the order in the site's WAL.
+    /// Returns the number of changes that this store knows when it applies one: each later one has a higher
+    /// number. This depends only on the order in the site's WAL.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
         self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
     }
@@ -234,7 +235,7 @@ impl History {
         &self.known
     }
 
-    /// Returns the number of each incarnation's latest change that `incarnation` had seen in its latest frame, by index.
+    /// Returns the latest change numbers that `incarnation` had seen in its latest frame, by index.
     pub(crate) fn seen_by(&self, incarnation: Incarnation) -> &[u64] {
         &self.seen[usize::from(incarnation)]
     }
@@ -272,8 +273,8 @@ impl History {
         dot.number() <= self.inherited[usize::from(dot.incarnation())]
     }
 
-    /// Returns the number of a change among those of all incarnations of its site. It grows with each change, also after a restart.
-    /// `me` is the incarnation as which the store writes.
+    /// Returns the number of a change among those of all incarnations of its site. It grows with each change,
+    /// also after a restart. `me` is the incarnation as which the store writes.
     pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
         let incarnation = dot.incarnation();
         let seen = if incarnation == me { self.all_known() } else { self.seen_by(incarnation) };
@@ -288,7 +289,7 @@ impl History {
         self.seen_by(incarnation).get(usize::from(other)).copied().unwrap_or(0)
     }
 
-    /// Returns the latest known change of each other incarnation, if `by` had not seen it in its latest frame.
+    /// Returns each other incarnation's latest change, if `by` had not seen it in its latest frame.
     pub(crate) fn newer_than_seen_by(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
         let row = self.seen_by(by);
         let entries = self.known.iter().enumerate();
@@ -301,7 +302,7 @@ impl History {
         self.find(id).is_some_and(|incarnation| self.known(incarnation) >= number)
     }
 
-    /// Records a frame of `by` that begins with the change `first`, and what `by` has seen since its previous frame.
+    /// Records a frame of `by` that begins with `first`, and what `by` has seen since its previous frame.
     pub(crate) fn note_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
@@ -312,9 +313,9 @@ impl History {
         }
     }
 
-    /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were forgotten less than a
-    /// month ago, because they can return. Changes are left out if a clock has not reached their time: its site could still
-    /// set an expiry that hides a part of them.
+    /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were
+    /// forgotten less than a month ago, because they can return. Changes are left out if a clock has not
+    /// reached their time: its site could still set an expiry that hides a part of them.
     pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], now: u64) {
         let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
         if is_recent && self.settled.members == Some(others.len()) {
@@ -367,7 +368,7 @@ impl History {
         self.version_of(|_| true)
     }
 
-    /// Returns the latest known change of each incarnation, unless another incarnation had seen it in its latest frame.
+    /// Returns each incarnation's latest change, unless another one had seen it in its latest frame.
     pub(crate) fn frontier(&self) -> VersionVector {
         let is_seen = |at: usize| {
             let mut others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
@@ -410,7 +411,7 @@ pub(crate) struct Sides {
 }
 
 impl Sides {
-    /// Returns the entries that both stores have, and those of one store that the other one does not know. `dot` identifies them.
+    /// Returns the entries that both stores have, and those unknown to the other. `dot` identifies them.
     pub(crate) fn merge<T: Clone>(&self, ours: &[T], theirs: &[T], dot: impl Fn(&T) -> Dot) -> Vec<T> {
         let is_kept =
             |one: &&T| !self.theirs.has(dot(one)) || theirs.iter().any(|other| dot(other) == dot(one));
@@ -420,7 +421,7 @@ impl Sides {
 }
 
 impl History {
-    /// Adds what another store knows. Returns `None`, and changes nothing, if there would be too many incarnations.
+    /// Adds what another store knows. Returns `None`, unchanged, with too many incarnations.
     pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {
             return None;

@@ -1,14 +1,14 @@
 //! The times at which changes were made.
 //!
-//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list for each incarnation: the
-//! first change of each interval. All sites compute the same lists from the same frames.
+//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list
+//! for each incarnation: the first change of each interval. The same frames give the same lists.
 
 use serde::{Deserialize, Serialize};
 
 use super::incarnations::{Dot, Incarnation};
 
-/// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While another site is
-/// away, a list grows by at most 16 bytes in each interval.
+/// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While
+/// another site is away, a list grows by at most 16 bytes in each interval.
 const INTERVAL: u64 = 200;
 
 /// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
@@ -49,7 +49,7 @@ impl Times {
         self.latest = self.latest.max(other.latest);
     }
 
-    /// Returns the beginning of the interval in which a change was made, or 0 if that was before the lists began.
+    /// Returns the start of the interval of a change, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
         let Some(row) = self.rows.get(usize::from(dot.incarnation())) else { return 0 };
         match row.last() {
@@ -75,8 +75,8 @@ impl Times {
         self.latest
     }
 
-    /// Forgets what distinguishes changes made before `time`: they count as made in the last of their intervals. No expiry of a
-    /// key may lie before it.
+    /// Forgets what distinguishes changes made before `time`: they count as made in the last of their
+    /// intervals. No expiry of a key may lie before it.
     pub(crate) fn forget(&mut self, time: u64) {
         for row in &mut self.rows {
             let old = row.iter().take_while(|(_, begin)| *begin < time).count();
@@ -88,7 +88,7 @@ impl Times {
         }
     }
 
-    /// Records that the changes of an incarnation up to `last` were made at a time or earlier, if their own times are forgotten.
+    /// Records that an incarnation's changes up to `last` were made by a time, if their own are forgotten.
     pub(crate) fn backdate(&mut self, incarnation: Incarnation, last: u64, time: u64) {
         let Some(row) = self.rows.get_mut(usize::from(incarnation)) else { return };
         let end = row.partition_point(|(first, _)| *first <= last);

@@ -6,8 +6,8 @@
 //! entry:  length of the name and form | length of the value | name | value
 //! ```
 //!
-//! All numbers have one byte for each 7 bits. Values contain numbers and times as differences to the origin, so an entry can
-//! change without the others. A search looks at one entry after the other.
+//! All numbers have one byte for each 7 bits. Values contain numbers and times as differences to the origin,
+//! so an entry can change without the others. A search looks at one entry after the other.
 
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -102,7 +102,7 @@ impl<V: Packed> Block<V> {
         std::iter::from_fn(move || if rest.is_empty() { None } else { Some(self.take_entry(&mut rest)) })
     }
 
-    /// Returns the name, the form and the encoded value of each entry. This takes half the time of [`Block::entries`].
+    /// Returns each entry's name, form and encoded value, in half the time of [`Block::entries`].
     #[inline]
     pub(crate) fn parts(&self) -> impl Iterator<Item = (&[u8], u8, &[u8])> {
         let mut rest = &self.bytes[self.begin()..];
@@ -174,7 +174,7 @@ impl<V: Packed> Block<V> {
             .filter_map(move |entry| Some((entry.name, V::unpack(entry.form, entry.value, origin.as_ref()?))))
     }
 
-    /// Changes one value. If the block cannot hold the result, it does not change, and the result is returned.
+    /// Changes a value. If the block cannot hold the result, it stays, and the result is returned.
     pub(crate) fn change(&mut self, name: &[u8], change: impl FnOnce(&mut V)) -> Result<(), V>
     where
         V: Default,
@@ -201,7 +201,7 @@ impl<V: Packed> Block<V> {
         }
     }
 
-    /// Encodes all values anew, as differences to another origin. `pack` appends an encoded value and returns its form.
+    /// Encodes all values anew, for another origin. `pack` appends an encoded value and returns its form.
     pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8) {
         let mut bytes = origin.encoded();
         let mut value = Vec::new();
@@ -216,8 +216,8 @@ impl<V: Packed> Block<V> {
         self.bytes = bytes.into();
     }
 
-    /// Puts an entry in place of another one, or of nothing. Returns false and changes nothing if the value has no encoding, or
-    /// the block would become too large.
+    /// Puts an entry in place of another one, or of nothing. Returns false and changes nothing if the value
+    /// has no encoding, or the block would become too large.
     pub(crate) fn put(&mut self, place: Range<usize>, name: &[u8], value: &V) -> bool {
         if value.is_vacant() {
             self.replace(place, [&[]; 3]);
@@ -226,8 +226,8 @@ impl<V: Packed> Block<V> {
         self.put_with(place, name, value.origin(), BYTES, |origin, bytes| value.pack(origin, bytes))
     }
 
-    /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value has no encoding, or the block
-    /// would exceed `max` bytes. A new block has the origin `first`.
+    /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value
+    /// has no encoding, or the block would exceed `max` bytes. A new block has the origin `first`.
     pub(crate) fn put_with(
         &mut self,
         mut place: Range<usize>,

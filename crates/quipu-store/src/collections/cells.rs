@@ -1,7 +1,7 @@
 //! A set of cell numbers: a bitmap with a Fenwick tree of its counts.
 //!
-//! Entries of a table never move, so a table that was once large can be nearly empty. With this set, a walk skips the free
-//! cells, and a random choice needs no retries. A cell takes about one bit, and every operation O(log n).
+//! Entries of a table never move, so a table that was once large can be nearly empty. With this set, walks
+//! skip free cells, and random choices never retry. A cell takes one bit, and every operation O(log n).
 
 /// Cells in a word of the bitmap.
 const WORD: usize = 64;
@@ -12,7 +12,7 @@ const GROUP: usize = 8;
 #[derive(Clone, Default)]
 pub(crate) struct Cells {
     words: Vec<u64>,
-    /// The Fenwick tree over all groups except the last. A small set therefore has none, and appending does not update it.
+    /// The Fenwick tree over all groups except the last. A small set has none, and appending skips it.
     tree: Vec<u32>,
     len: usize,
 }

@@ -4,9 +4,9 @@
 //! element: form and length of the value | position | value
 //! ```
 //!
-//! A position is the difference to the previous one, and its [type](SimplePosition) says how: most often it is that of the author's next
-//! change. Such elements take one or two bytes beside their values. All numbers have one byte for each 7 bits. Snapshots of the
-//! store contain chunks, so their encoding never changes.
+//! A position is the difference to the previous one, and its [type](SimplePosition) says how: most often it
+//! is that of the author's next change. Such elements take one or two bytes beside their values. All numbers
+//! have one byte for each 7 bits. Snapshots of the store contain chunks, so their encoding never changes.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -79,8 +79,8 @@ pub(crate) struct GeneralElement<'a, P> {
 /// A value that was written at a position. The last in order is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Write<'a> {
-    /// The author's clock in milliseconds, or 0 for the value with which an element was pushed. In streams, the
-    /// [arrival](crate::types::stream) of a late entry.
+    /// The author's clock in milliseconds, or 0 for the value with which an element was pushed. In streams,
+    /// the [arrival](crate::types::stream) of a late entry.
     pub(crate) time: u64,
     #[serde(borrow)]
     pub(crate) value: &'a Bytes,

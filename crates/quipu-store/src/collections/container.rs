@@ -1,4 +1,4 @@
-//! The interface through which keys expire, are written to snapshots, and are merged, whatever their data type is.
+//! The interface through which keys expire, are written to snapshots, and are merged, whatever their type.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::lazy_free::LARGE;
 use crate::causal::{Dot, History, Sides};
 
-/// Entries in numbered cells, each with the changes that wrote it. New hash tables depend on the argument `seed`.
+/// Entries in numbered cells, each with its changes. New hash tables depend on the argument `seed`.
 pub(crate) trait Container {
     /// Entries in a snapshot of the store. Their encoding never changes.
     type Snapshot<'a>: Serialize + Deserialize<'a>
@@ -53,11 +53,11 @@ pub(crate) trait Container {
     /// Takes a form that can hold any content. This comes before [`Self::join`] and [`Self::restore`].
     fn expand(&mut self, _seed: u64) {}
 
-    /// Takes the form that needs the least memory. Entries can get other cells, so this must not happen while a snapshot is made.
+    /// Takes the smallest form. Entries can get other cells, so this must not happen during a snapshot.
     fn compact(&mut self) {}
 
-    /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes, so an entry keeps
-    /// its cell as long as it exists.
+    /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes,
+    /// so an entry keeps its cell as long as it exists.
     fn end(&self) -> usize;
 
     /// Returns the approximate size of a cell in a snapshot, in bytes.

@@ -1,8 +1,8 @@
 //! The hash index of a table: the cells of names, by their hashes.
 //!
-//! The index is divided into shards of limited size. A full shard is split in two, so growth takes a short time however
-//! large the index is, and frees only memory that the next split uses again. A directory finds the shard of a hash by its
-//! first bits.
+//! The index is divided into shards of limited size. A full shard is split in two, so growth takes a short
+//! time however large the index is, and frees only memory that the next split uses again. A directory finds
+//! the shard of a hash by its first bits.
 
 use hashbrown::HashTable;
 
@@ -96,11 +96,11 @@ fn first_bits(hash: u64, bits: u32) -> usize {
     usize::try_from(skewed(hash) >> (u32::BITS - bits)).unwrap_or(0)
 }
 
-/// Returns 32 bits of a hash that select its shard. These are middle bits, because the hash table uses the top seven bits
-/// as tags and the low ones for buckets.
+/// Returns 32 bits of a hash that select its shard. These are middle bits, because the hash table uses the
+/// top seven bits as tags and the low ones for buckets.
 ///
-/// The values are not distributed evenly: small ones are half as frequent as large ones. So the shards do not all become
-/// full at the same time, and the size of the index grows evenly.
+/// The values are not distributed evenly: small ones are half as frequent as large ones. So the shards do not
+/// all become full at the same time, and the size of the index grows evenly.
 #[inline]
 fn skewed(hash: u64) -> u64 {
     let even = hash >> 25 & 0xffff_ffff;

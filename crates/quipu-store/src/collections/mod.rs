@@ -1,11 +1,11 @@
 //! Compact containers. They know nothing of Redis's data types.
 //!
-//! - `container.rs`: the interface for expiry, snapshots and merges, which the content of every data type has.
-//! - `table.rs`: a hash table whose entries never move. It consists of `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
+//! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
+//! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding.
 //! - `order.rs`: the order of a large sorted set.
-//! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: removed content that is freed later.
+//! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 //!
 //! Imports: `causal`, `ordered`, `varint`.
 

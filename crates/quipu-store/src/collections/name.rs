@@ -10,7 +10,7 @@ const INLINE: usize = 20;
 /// The length of a name that is stored elsewhere.
 const ELSEWHERE: NonZeroU8 = NonZeroU8::MAX;
 
-/// A key, a field or a member: 21 bytes. A name of more than 20 bytes is stored in a list, and this is its cell there.
+/// A key, a field or a member: 21 bytes. A name over 20 bytes is in a list, and this is its cell there.
 #[derive(Clone, Copy)]
 pub(crate) struct Name {
     /// One more than the length, so that an `Option` needs no further byte.

@@ -1,7 +1,7 @@
 //! An ordered list of cells that finds its n-th entry: a B-tree whose nodes know how many entries they have.
 //!
-//! The owner compares, so an entry needs no more memory than its cell. Finding, inserting and removing an entry takes
-//! O(log n), and a range of m entries O(log n + m).
+//! The owner compares, so an entry needs no more memory than its cell. Finding, inserting and removing an
+//! entry takes O(log n), and a range of m entries O(log n + m).
 
 use std::ops::Range;
 
@@ -205,8 +205,8 @@ fn insert_cell(cells: &mut Vec<u32>, at: usize, cell: u32) {
     cells.insert(at, cell);
 }
 
-/// Splits the entries of a full node to which another one comes. If it comes last, the node stays full, because lists often
-/// grow at the end.
+/// Splits the entries of a full node to which another one comes. If it comes last, the node stays full,
+/// because lists often grow at the end.
 fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
     (entries.len() >= FULL).then(|| {
         let second = entries.split_off(if at == entries.len() { at } else { FULL / 2 });
@@ -215,7 +215,7 @@ fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
     })
 }
 
-/// Returns the child with an entry, and makes the position relative to it. A new entry between two children goes to the second.
+/// Returns the child with an entry, and makes the position relative to it. A new one between two goes right.
 fn find(children: &[(usize, TreeNode)], at: &mut usize, is_new: bool) -> usize {
     let last = children.len() - 1;
     let mut child = 0;

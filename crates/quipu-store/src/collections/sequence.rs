@@ -1,10 +1,10 @@
 //! Elements in the order of their positions, in [chunks](super::chunk): the content of lists and streams.
 //!
-//! There are two kinds of change. A *put* writes a value at a position, in place of what its author had seen there. A *cut*
-//! removes what its author had seen between two positions.
+//! There are two kinds of change. A *put* writes a value at a position, in place of what its author had seen
+//! there. A *cut* removes what its author had seen between two positions.
 //!
-//! A small sequence is one chunk. In a large one, both ends are found at once, a position in O(log n), and an index by counting
-//! the elements of all chunks before it.
+//! A small sequence is one chunk. In a large one, both ends are found at once, a position in O(log n), and an
+//! index by counting the elements of all chunks before it.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -71,7 +71,7 @@ impl<S: SimplePosition> Sequence<S> {
         elements.skip_while(move |element| element.compare(&position).is_gt())
     }
 
-    /// Returns the number of elements from one position up to another, which does not count, but at most `max`.
+    /// Returns the number of elements from one position up to another, exclusive, but at most `max`.
     pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
         let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
         if let Self::Large(large) = self {
@@ -408,8 +408,8 @@ pub(crate) struct ChunkList<S: SimplePosition> {
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
-    /// The last element, unless it has to be read from the last chunk, and what the next one is compared to. Many pushes follow
-    /// each other.
+    /// The last element, unless it has to be read from the last chunk, and what the next one is compared to.
+    /// Many pushes follow each other.
     last: Option<(S, S::Last)>,
 }
 
@@ -454,7 +454,7 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Adds elements after the last one. Returns false if that is not their place, or the last chunk has no room.
+    /// Adds elements at the end. Returns false if that is not their place, or the last chunk is full.
     fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
         let Some((cell, count)) = self.order.back_mut() else { return false };
         let Some(chunk) = self.cells.get_mut(*cell) else { return false };
@@ -497,7 +497,7 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Drops the empty ones of some chunks. This takes constant time for each of them at the ends of the list.
+    /// Drops the empty ones of some chunks. This takes constant time for each at the ends of the list.
     fn drop_empty(&mut self, chunks: Range<usize>) {
         if self.order.range(chunks.clone()).any(|(_, count)| *count == 0) {
             let left: Vec<_> = self.order.drain(chunks.clone()).filter(|(_, count)| *count > 0).collect();

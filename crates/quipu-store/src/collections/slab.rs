@@ -1,13 +1,13 @@
 //! Values in numbered cells that never move.
 //!
-//! Cells are numbered from 0 and grouped into blocks. A full-sized block is never reallocated, so a large list grows
-//! without a pause. The operating system provides the memory of a block as it is filled.
+//! Cells are numbered from 0 and grouped into blocks. A full-sized block is never reallocated, so a large
+//! list grows without a pause. The operating system provides the memory of a block as it is filled.
 
 /// Cells in a block.
 const BLOCK: usize = 16_384;
 
-/// The number of blocks from which on a new one is reserved at once. Before that it grows as it fills, so that a list does not take
-/// much more memory than it needs.
+/// The number of blocks from which on a new one is reserved at once. Before that it grows as it fills, so
+/// that a list does not take much more memory than it needs.
 const LARGE: usize = 16;
 
 /// The number of values from which on a block grows by a quarter.

@@ -1,9 +1,10 @@
 //! A hash table whose entries never move.
 //!
-//! Entries are stored in numbered [cells](Slab), and a hash index finds the cell of a name. So a large table grows
-//! without a pause, a scan can stop and resume at a cell, and a [set of the cells in use](Cells) finds a random entry or the next one.
+//! Entries are stored in numbered [cells](Slab), and a hash index finds the cell of a name. So a large table
+//! grows without a pause, a scan can stop and resume at a cell, and a [set of the cells in use](Cells) finds
+//! a random entry or the next one.
 //!
-//! Cost: lookup, insertion and removal O(1); a cell takes 21 bytes and the size of the value, and about 8 bytes of index.
+//! Cost: O(1) for each operation; a cell takes 21 bytes, the value, and about 8 bytes of index.
 
 use std::hash::BuildHasher;
 use std::hint::black_box;
@@ -18,7 +19,7 @@ use super::index::Index;
 use super::name::{LongNames, Name};
 use super::slab::Slab;
 
-/// Number of random cells that are tried before the set of cells is searched. In a full table, trying is faster.
+/// Number of random cells tried before the set of cells is searched. In a full table, trying is faster.
 const TRIES: usize = 4;
 
 /// Entries by name.
@@ -72,8 +73,8 @@ impl<V> Table<V> {
         self.index.find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
     }
 
-    /// Finds the cells of several names. Memory accesses for one name overlap with those for the others, so this takes
-    /// less time than one search after the other. [`u32::MAX`] stands for a name that was not found.
+    /// Finds the cells of several names. Memory accesses for one name overlap with those for the others, so
+    /// this takes less time than searches in turn. [`u32::MAX`] stands for a name that was not found.
     pub(crate) fn find_all<'a>(&self, names: impl Iterator<Item = &'a [u8]> + Clone, cells: &mut Vec<u32>) {
         cells.clear();
         let hashes: SmallVec<[u64; 32]> = names.clone().map(|name| self.hasher.hash_one(name)).collect();

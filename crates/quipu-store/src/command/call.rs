@@ -8,14 +8,14 @@ use crate::keyspace::Keyspace;
 use crate::protocol::{Args, ErrorReply, Output, Result};
 use crate::store::Store;
 
-/// The implementation of a command. The arguments begin after the name of the command or subcommand, and keys have their stored names.
+/// A command's function. The arguments follow the (sub)command's name, and keys have their stored names.
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
     /// A function that uses only the keys among its arguments.
     OnKeys(fn(&mut Store, Args<'_>, &mut dyn Output) -> Result),
     /// A function that also finds keys by itself, in the database of its client.
     InDatabase(fn(&mut Store, Database, Args<'_>, &mut dyn Output) -> Result),
-    /// No function. A container has only subcommands, and a script calls commands, so [`run`](crate::run) executes it.
+    /// No function. A container has only subcommands, and [`run`](crate::run) executes a script.
     Nothing,
 }
 
@@ -34,7 +34,7 @@ impl CommandSpec {
         self.call_with_names(store, database, &args, out);
     }
 
-    /// Counts the keys of a client's command as found or missed, if it only reads. Call this before the command.
+    /// Counts the keys of a client's command as found or missed, if it only reads. Call this first.
     pub fn count_lookups(&self, store: &mut Store, database: Database, args: &[&[u8]]) {
         if self.writes || self.key_range == KeyRange::NONE {
             return;

@@ -1,4 +1,4 @@
-//! The flags of a command, as bits. [`NAMES`] has those of Redis. The others tell the server how to treat a command.
+//! A command's flags, as bits. [`NAMES`] has those of Redis. The others tell the server how to treat it.
 
 /// A set of flags.
 pub type Flags = u64;

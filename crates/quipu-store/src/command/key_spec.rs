@@ -1,6 +1,6 @@
 //! Key specifications: where the keys of a command are, and what it does with them.
 //!
-//! Positions count from the command's name, which is at 0. Cluster clients route by them, and ACLs check the access.
+//! Positions count from the command's name at 0. Cluster clients route by them, and ACLs check the access.
 
 use std::iter::StepBy;
 use std::ops::Range;
@@ -63,8 +63,8 @@ pub struct KeySpec {
     pub access: Access,
 }
 
-/// A way to find keys. For the last three, the command has a [parser](super::CommandSpec::parsed_keys), because a value can look
-/// like a keyword.
+/// A way to find keys. For the last three, the command has a [parser](super::CommandSpec::parsed_keys),
+/// because a value can look like a keyword.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeySearch {
     /// Fixed positions.
@@ -98,7 +98,7 @@ impl KeyRange {
 }
 
 impl KeySearch {
-    /// Returns the indexes of the keys in the arguments after the name. It finds none of those that need a parser.
+    /// Returns the key indexes in the arguments after the name. It skips those that need a parser.
     pub(super) fn find(self, args: &[&[u8]]) -> StepBy<Range<usize>> {
         match self {
             Self::Range(KeyRange { first, last, step }) => {

@@ -13,7 +13,7 @@ const MAX_NAME: usize = 32;
 /// The commands of one group, each with its handler.
 pub type Section<'a, H> = (CommandGroup, &'a [(CommandSpec, H)]);
 
-/// `N` commands with handlers of the type `H`. The store and the server have a table each, because their handlers differ.
+/// `N` commands with handlers `H`. The store and the server have a table each, as theirs differ.
 pub struct CommandTable<H, const N: usize> {
     specs: [CommandSpec; N],
     handlers: [H; N],
@@ -75,7 +75,7 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
         self.handlers.get(spec.id.wrapping_sub(self.specs[0].id)).copied()
     }
 
-    /// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container. Case is ignored.
+    /// Returns the command or subcommand of a call. An unknown subcommand finds its container. Ignores case.
     #[inline]
     pub fn find(&self, call: &[impl AsRef<[u8]>]) -> Option<&CommandSpec> {
         let spec = self.command(call.first()?.as_ref())?;

@@ -1,6 +1,6 @@
 //! The commands: one [`CommandSpec`] for each, and the table that connects them with their functions.
 //!
-//! - `spec.rs`: the specification. `flag.rs`, `category.rs`, `key_spec.rs`: its flags, ACL categories and keys.
+//! - `spec.rs`: the specification. `flag.rs`, `category.rs`, `key_spec.rs`: flags, categories and keys.
 //! - `table.rs`: the store's commands. `options.rs`: the properties that depend on a call's options.
 //! - `waiting.rs`: the keys and timeouts of blocking calls. `call.rs`: calling a function with stored names.
 //! - `lookup.rs`: tables with an index by name. The server has one for its own commands.

@@ -1,7 +1,7 @@
 //! The specification of a command: all that is known about it without running it.
 //!
-//! In this file, a `call` is the command's name with its arguments, and `args` are the arguments alone. They include the name of a
-//! subcommand.
+//! In this file, a `call` is the command's name with its arguments, and `args` are the arguments alone. They
+//! include the name of a subcommand.
 
 use crate::database::Database;
 use crate::store::scripts::ScriptSource;
@@ -14,7 +14,7 @@ use crate::database::RESERVED;
 use crate::protocol::{Args, ErrorReply, Output, is};
 use crate::store::Store;
 
-/// A command of the store or of the server. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
+/// A command. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
 #[derive(Clone, Copy)]
 pub struct CommandSpec {
     /// The name in lower case. A subcommand has the name `container|subcommand`.
@@ -43,7 +43,7 @@ pub struct CommandSpec {
     pub script: Option<ScriptSource>,
     /// The shards in which the command runs, on a server with several.
     pub routing: Routing,
-    /// The syntax of the arguments: `[optional]`, `(group)`, `repeated...`, `ONE|WORD` and `one form | another form`.
+    /// The syntax: `[optional]`, `(group)`, `repeated...`, `ONE|WORD` and `form | other`.
     pub usage: &'static str,
     /// The purpose, in a few words.
     pub summary: &'static str,
@@ -203,7 +203,7 @@ impl CommandSpec {
         self
     }
 
-    /// Sets the parser that finds the keys after keywords. They have the access of the last key specification.
+    /// Sets the parser for the keys after keywords. They have the last key spec's access.
     pub const fn parsed_keys(self, parse: fn(Args<'_>) -> Range<usize>) -> Self {
         Self { parse_keys: Some(parse), ..self }
     }
@@ -228,7 +228,7 @@ impl CommandSpec {
         Self { flags: self.flags | flag::OWN_CATEGORIES, ..self.also_in(categories) }
     }
 
-    /// Marks a command that runs at the home: it hands something out, says who was first, or decides in steps.
+    /// Marks a command run at the home: it hands something out, picks a winner, or decides in steps.
     pub const fn home(self) -> Self {
         self.home_if(|_, _, _| true)
     }
@@ -253,7 +253,7 @@ impl CommandSpec {
         Self { undo: Some(undo), ..self.home().hands_out_if(|_| true) }
     }
 
-    /// Marks a command that moves something out of its first key. `removal` names the command that only removes it.
+    /// Marks a command that moves data out of its first key. `removal` names one that only removes it.
     pub const fn moves(self, removal: fn(Args<'_>) -> &'static str) -> Self {
         Self { source_removal: Some(removal), ..self }
     }
@@ -339,14 +339,14 @@ impl CommandSpec {
         if self.arity < 0 { length >= least } else { length == least }
     }
 
-    /// Checks that a call names a known subcommand, if it needs one, and has enough arguments and no more. Fails with the error reply.
+    /// Checks a call's subcommand, if it needs one, and its number of arguments. Fails with the error reply.
     #[inline]
     pub fn check(&self, args: &[&[u8]]) -> Result<(), String> {
         let is_unknown = self.has(flag::CONTAINER) && !args.is_empty();
         if !is_unknown && self.takes(args.len() + 1) { Ok(()) } else { Err(self.misuse(args)) }
     }
 
-    /// Returns the error for wrong arguments. For Quipu's commands it shows the usage, which Redis's manual does not have.
+    /// Returns the error for wrong arguments. Quipu's commands show the usage, which Redis's manual lacks.
     #[cold]
     pub fn misuse(&self, args: &[&[u8]]) -> String {
         if let Some(name) = args.first().filter(|_| self.has(flag::CONTAINER)) {
@@ -362,7 +362,7 @@ impl CommandSpec {
         format!("ERR {} is called with {forms}", self.name.to_ascii_uppercase())
     }
 
-    /// Writes the reply to a call whose handler has failed. A command with several forms lists them for `HELP`.
+    /// Writes the reply to a failed call. A command with several forms lists them for `HELP`.
     #[cold]
     pub(crate) fn write_error(&self, error: &ErrorReply, args: &[&[u8]], out: &mut dyn Output) {
         match (self.name.split_once('|'), args) {
@@ -439,7 +439,7 @@ impl CommandSpec {
         self.key_specs().skip(1).last().is_some_and(|keys| keys.access & key_spec::CHANGES != 0)
     }
 
-    /// Returns true if the command moves an element between lists. Redis reports the destination's event first.
+    /// Returns true if a call moves an element between lists. Redis reports the destination first.
     pub fn moves_element(&self) -> bool {
         self.ends_with_destination() && self.hands_out.is_some()
     }
@@ -465,7 +465,7 @@ impl CommandSpec {
         self.only_reads.is_some_and(|test| test(args))
     }
 
-    /// Returns true if the reply may be the only copy of something. It is no larger than the call's keys, or has the limit of scripts.
+    /// Returns true if the reply may be the only copy of something. Its keys or script limits bound its size.
     pub fn hands_out(&self, args: &[&[u8]]) -> bool {
         self.hands_out.is_some_and(|test| test(args)) || self.is_script() && self.writes
     }
@@ -475,7 +475,7 @@ impl CommandSpec {
         self.undo.map(|undo| undo(args))
     }
 
-    /// Returns the name of the command that has this call's effect on its source, for a destination in another shard.
+    /// Returns the command with this call's effect on its source, for a destination in another shard.
     pub fn source_removal(&self, args: &[&[u8]]) -> Option<&'static str> {
         self.source_removal.filter(|_| self.takes(args.len() + 1)).map(|removal| removal(args))
     }

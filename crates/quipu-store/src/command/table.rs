@@ -1,6 +1,6 @@
 //! The commands of the store. A new command is one entry here, and one function.
 //!
-//! An entry begins with the name, the arity and the flags. The methods of [`Spec`] add keys, routing, events and documentation.
+//! An entry begins with name, arity and flags. [`Spec`]'s methods add keys, routing, events and docs.
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
@@ -45,7 +45,7 @@ static TABLE: CommandTable<Handler, { count_commands(SECTIONS) }> = CommandTable
 pub static COMMANDS: &[Spec] = TABLE.specs();
 
 impl Spec {
-    /// Returns the store's command or subcommand for a call. For an unknown subcommand, it returns the container.
+    /// Returns the store's command or subcommand of a call. An unknown subcommand finds its container.
     #[inline]
     pub fn find(call: &[impl AsRef<[u8]>]) -> Option<&'static Self> {
         TABLE.find(call)

@@ -8,7 +8,7 @@ use crate::types::stock::commands as stock;
 use crate::types::stream::commands::reading::ReadOptions;
 
 impl CommandSpec {
-    /// Returns the keys that a blocked call has changed when it got this recorded reply, each with its number among the call's events.
+    /// Returns the keys that a blocked call changed with this recorded reply, each with its event number.
     pub fn served_keys(&self, call: &[&[u8]], reply: &[u8]) -> Vec<(usize, Vec<u8>)> {
         let mut replies = Replies::default();
         play(reply, &mut replies);

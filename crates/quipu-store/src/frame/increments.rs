@@ -1,14 +1,14 @@
 //! The encoding of counter increments at the end of a frame.
 //!
-//! Most changes are increments of counters, and most keys of an application begin alike. An increment therefore contains only the
-//! part of its key that differs from the previous one:
+//! Most changes are increments of counters, and most keys of an application begin alike. An increment
+//! therefore contains only the part of its key that differs from the previous one:
 //!
 //! ```text
 //! length of the common beginning | length of the rest | rest | sum | increment
 //! ```
 //!
-//! All numbers have one byte for each 7 bits. The common beginning is limited, so that damaged bytes cannot announce keys
-//! that are much longer than the frame.
+//! All numbers have one byte for each 7 bits. The common beginning is limited, so that damaged bytes cannot
+//! announce keys that are much longer than the frame.
 
 use crate::number::Number;
 use crate::varint::{read, unzigzag, write, zigzag};

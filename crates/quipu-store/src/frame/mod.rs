@@ -42,10 +42,10 @@ pub(crate) struct Header {
     pub(crate) count: u64,
     /// Number of changes at the end that are increments, for an [`IncrementReader`].
     pub(crate) increments: u64,
-    /// The author's clock in milliseconds since 1970. The author has hidden all keys with an expiry up to this time.
+    /// The author's clock in ms since 1970. It has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
-    /// The latest change that the author had seen of each other incarnation, if it is newer than in the author's previous
-    /// frame.
+    /// The latest change that the author had seen of each other incarnation, if it is newer than in the
+    /// author's previous frame.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
 
@@ -83,15 +83,14 @@ impl Frame {
         Self { incarnation: header.incarnation, first: header.first, last: header.last(), bytes }
     }
 
-    /// Reads a frame from its [`Frame::bytes`]. Only the header is decoded, not the changes.
-    /// Fails if the header is invalid.
+    /// Reads a frame from its [`Frame::bytes`]. Decodes only the header. Fails if that is invalid.
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
         let (header, _) = header(&bytes)?;
         Ok(Self::of(&header, bytes))
     }
 
-    /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in its previous frame.
-    /// Fails if the header is invalid.
+    /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in
+    /// its previous frame. Fails if the header is invalid.
     pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
         Ok(header(&self.bytes)?.0.seen)
     }
@@ -107,8 +106,7 @@ impl Frame {
     }
 }
 
-/// Returns the keys that a frame changes, and whether it also removes all others. Reads as much of a damaged frame as
-/// possible.
+/// Returns the keys that a frame changes, and whether it also removes all others. Stops at damage.
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;

@@ -1,6 +1,6 @@
 //! `DUMP` and `RESTORE`: the content of a key as bytes, in the formats of Redis.
 //!
-//! `RESTORE` reads what Redis since 6.2 and Valkey have dumped. A dump has the simplest forms of Redis 7.0, which can restore it.
+//! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest forms of Redis 7.0.
 
 use quipu_rdb::{Value, open_dump, seal_dump};
 
@@ -59,8 +59,8 @@ fn is_empty(value: &Value) -> bool {
     matches!(value, Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty())
 }
 
-/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
-/// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
+/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ
+/// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise. Field expiries are dropped.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, span, payload, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;

@@ -72,8 +72,7 @@ pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, store.persist(args[0]))
 }
 
-/// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
-/// unit.
+/// Replies with the expiry, -1 if there is none, or -2 if there is no key. A TTL is rounded to its unit.
 pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Output) -> Result {
     let answer: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,

@@ -108,8 +108,8 @@ pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     reply(out, value.transpose()?)
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
-/// `SAMPLES 0`, and in a small key, all of them count.
+/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and
+/// values. With `SAMPLES 0`, and in a small key, all of them count.
 pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, samples) = match args {
         [key] => (key, ENTRIES),
@@ -202,8 +202,7 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     reply(out, allowed && copy_key(store, args[0], &to))
 }
 
-/// `QUIPU.EXPLAIN key`: lists the types of a key and the concurrent values of its string. Readers see the first of
-/// each.
+/// `QUIPU.EXPLAIN key`: lists a key's types and concurrent strings. Readers see the first of each.
 pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let (kinds, values) = match content {

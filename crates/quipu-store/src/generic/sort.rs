@@ -12,7 +12,7 @@ use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
-/// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
+/// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the data is no bound.
 const MAX_COPIED: usize = LONGEST;
 
 const TOO_LARGE: ErrorReply =
@@ -169,8 +169,8 @@ fn number(text: &[u8]) -> Result<f64> {
     number.ok_or(ErrorReply::new("ERR One or more scores can't be converted into double"))
 }
 
-/// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key, `->` comes before a
-/// field of a hash, and `#` stands for the element itself.
+/// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key,
+/// `->` comes before a field of a hash, and `#` stands for the element itself.
 fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, [u8]>> {
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));

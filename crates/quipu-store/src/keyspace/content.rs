@@ -8,8 +8,9 @@
 //! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::collections::Block), a chunk or a table |
 //! | everything else | 5 | an [`Object`] |
 //!
-//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs an object if it has a
-//! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
+//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A
+//! counter needs an object if it has a written value, an expiry, a fraction, a removed part, or numbers
+//! beyond those of [`PackedSum`].
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -85,7 +86,7 @@ macro_rules! unboxed {
 
 unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in scores, List: List in lists);
 
-/// The content of a key, for readers. A hash, set, sorted set or list has a variant of its own if nothing else is under its key.
+/// The content of a key, for readers. The common collections have a variant if alone in a key.
 #[derive(Clone, Copy)]
 pub(crate) enum Content<'a> {
     /// A counter: the sum of each writer.
@@ -322,7 +323,7 @@ impl<'a> Content<'a> {
         self.object().map_or(NEVER, Object::expiry)
     }
 
-    /// Reads the memory that most commands on the string, or on one field or member, need. Returns a number that depends on it.
+    /// Reads the memory that most commands on the string, a field or a member need. The result depends on it.
     #[inline]
     pub(crate) fn touch(self, name: &[u8]) -> u64 {
         match self {

@@ -1,11 +1,11 @@
 //! Values that an expiry hides while newer ones under the same key are shown.
 //!
-//! A key that has expired can get new values before all sites know that it has. The older ones are then set aside, so that
-//! reads and counts need not look at them. They stay until no site can have prolonged them. If one has, both parts are joined
-//! again.
+//! A key that has expired can get new values before all sites know that it has. The older ones are then set
+//! aside, so that reads and counts need not look at them. They stay until no site can have prolonged them. If
+//! one has, both parts are joined again.
 //!
-//! All values before one expiry are set aside: the last one that counts and after which a value was written. This depends
-//! only on the known changes, and not on a clock.
+//! All values before one expiry are set aside: the last one that counts and after which a value was written.
+//! This depends only on the known changes, and not on a clock.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -36,8 +36,8 @@ impl Object {
         self.expired.as_ref().map_or(0, |expired| expired.until)
     }
 
-    /// Returns a time after which something can be left that no site needs any more, or 0: hidden values beside newer ones,
-    /// or marks.
+    /// Returns a time after which something can be left that no site needs any more, or 0: hidden values
+    /// beside newer ones, or marks.
     pub(crate) fn cleanup_time(&self) -> u64 {
         if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
     }
@@ -53,8 +53,9 @@ impl Object {
         self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
     }
 
-    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some incarnations the number after which their
-    /// values stay. The numbers alone say it if they can, because another site may have forgotten the times.
+    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some incarnations the
+    /// number after which their values stay. The numbers alone say it if they can, because another site may
+    /// have forgotten the times.
     pub(crate) fn bounds_of_hidden(
         &self,
         until: u64,
@@ -100,7 +101,7 @@ impl Object {
         }
     }
 
-    /// Sets aside what belongs there after the expiries have changed. Returns false if all values have stayed where they were.
+    /// Sets aside what belongs there after the expiries have changed. Returns false if no value has moved.
     pub(crate) fn arrange(&mut self, env: Env<'_>) -> bool {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;

@@ -1,15 +1,15 @@
 //! The expiries of a key.
 //!
-//! An expiry hides the values that were written before it. It does not hide later ones, so a key can have values of both
-//! kinds. Two rules decide whether an expiry counts:
+//! An expiry hides the values that were written before it. It does not hide later ones, so a key can have
+//! values of both kinds. Two rules decide whether an expiry counts:
 //!
-//! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had prolonged before.
-//!   `SET` and `PERSIST` give a key an expiry that never comes.
-//! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a key that has
-//!   expired, and since when. Otherwise the times of changes are rounded down, and the new value could seem too old.
+//! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had
+//!   prolonged before. `SET` and `PERSIST` give a key an expiry that never comes.
+//! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a
+//!   key that has expired, and since when. Otherwise rounded times could make the new value seem too old.
 //!
-//! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the same time.
-//! The latest expiry then hides everything, which is the rule of the releases that write this format.
+//! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the
+//! same time. The latest expiry then hides everything, as in the releases that write this format.
 
 use std::ops::Range;
 
@@ -99,10 +99,11 @@ impl Expiries {
         untils.filter(move |until| !self.0.iter().any(|other| prolongs(other, *until)))
     }
 
-    /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first, because other
-    /// sites may know only that one, and the last of each incarnation. Its author may have replaced any other one by now. Another site
-    /// may have prolonged all later ones, so the first expiry after each value stays, too. `has` returns true if a value was
-    /// written in a range of times. It is only called for expiries that would not stay otherwise.
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first,
+    /// because other sites may know only that one, and the last of each incarnation. Its author may have
+    /// replaced any other one by now. Another site may have prolonged all later ones, so the first expiry
+    /// after each value stays, too. `has` returns true if a value was written in a range of times. It is only
+    /// called for expiries that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
         let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
         let is_last = |one: &&Expiry| {
@@ -140,7 +141,7 @@ impl Expiries {
         self.marks().map(|mark| mark.since).max().unwrap_or(0).max(history.times.latest())
     }
 
-    /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.
+    /// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
         let marks = self.marks().filter(|mark| mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
@@ -156,8 +157,8 @@ impl Expiries {
         self.marks().filter(move |mark| mark.since >= until).map(|mark| mark.dot)
     }
 
-    /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that were set after one
-    /// of these.
+    /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that
+    /// were set after one of these.
     pub(crate) fn clear(&mut self, author: &Author<'_>, keeps: &[u64]) {
         if self.0.is_empty() {
             return;

@@ -36,7 +36,7 @@ impl Keyspace {
         !self.with_ids.cells.is_empty()
     }
 
-    /// Forgets some ids for whose increments `is_over` is true. Ids are examined several times within their `time`.
+    /// Forgets some ids whose increments satisfy `is_over`. Ids are examined repeatedly within their `time`.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> =
             self.with_ids.cells.range(self.with_ids.next..).take(EXAMINED).copied().collect();
@@ -58,7 +58,7 @@ impl Keyspace {
 }
 
 impl Object {
-    /// Returns the known ids. They are never hidden, even if they were set aside with the values of an earlier expiry.
+    /// Returns the known ids. They are never hidden, even if they were set aside at an earlier expiry.
     pub(crate) fn ids(&self) -> Option<&Ids> {
         self.all_parts().find_map(Ids::of)
     }
@@ -69,7 +69,7 @@ impl Object {
         self.without_excluded(self.scalar.visible(history))
     }
 
-    /// Returns all concurrent values of the string, each as readers see it if it is the latest. They see the first.
+    /// Returns the string's concurrent values, each as readers see it if it is the latest. The first wins.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Cow<'_, [u8]>> {
         let visible = self.scalar.candidates(history).into_iter();
         visible.filter_map(|visible| self.without_excluded(visible).to_bytes()).collect()

@@ -1,7 +1,7 @@
 //! Increments of counters. Most counters need no object, and their increments take a short path.
 //!
-//! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so several increments of one
-//! counter become one change.
+//! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
+//! several increments of one counter become one change.
 
 use smallvec::SmallVec;
 
@@ -22,7 +22,7 @@ const LATEST: usize = 1024;
 const PREFETCHED: usize = 32;
 
 impl Keyspace {
-    /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
+    /// Adds to a counter without an object, and returns the sum. Returns `None` if it needs the slow path.
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         if self.me >= INCARNATIONS {
@@ -66,7 +66,7 @@ impl Keyspace {
         true
     }
 
-    /// Adds to any counter. The caller has checked that the value is a number and that the sum fits. Frames have the `format`.
+    /// Adds to any counter. The value must be a number, and the sum must fit. Frames have the `format`.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
         let me = self.me;
         let cell = self.find_or_insert(key);
@@ -96,8 +96,8 @@ impl Keyspace {
         }
     }
 
-    /// Takes the counters with pending increments that need more than an integer of 64 bits, each with the sum before these
-    /// increments.
+    /// Takes the counters with pending increments that need more than an integer of 64 bits, each with the
+    /// sum before these increments.
     pub(crate) fn take_fractions(&mut self) -> Vec<(u32, Number)> {
         std::mem::take(&mut self.fractions)
     }
@@ -129,8 +129,8 @@ impl Keyspace {
         self.pending = pending;
     }
 
-    /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest counters, all pending
-    /// increments are taken, because many searches would take long.
+    /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest
+    /// counters, all pending increments are taken, because many searches would take long.
     pub(crate) fn take_pending_at(&mut self, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         if self.pending.is_empty() && self.fractions.is_empty() {
             return SmallVec::new();
@@ -163,7 +163,7 @@ impl Keyspace {
         }
     }
 
-    /// Numbers the pending increments at a cell, and returns the key and the sum. Returns `None` if nothing is pending.
+    /// Numbers the pending increments at a cell, and returns the key and the sum, unless none is pending.
     pub(crate) fn number_increments(&mut self, cell: u32, number: u64) -> Option<(Vec<u8>, Number)> {
         let (name, short) = self.table.entry_mut(cell)?;
         let name = name.to_vec();
@@ -192,7 +192,7 @@ impl Keyspace {
         self.apply(&change, author, history);
     }
 
-    /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.
+    /// Sets one writer's sum of a counter without an object. Returns `None` if the general path is needed.
     fn set_partial(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
         let new = PackedSum::new(PartialSum { first: dot.number(), last: dot, total: increment.total })?;
         let Some(cell) = self.find(increment.key) else {

@@ -1,7 +1,7 @@
 //! All keys of a store, and what changes do to them. The keyspace makes no changes of its own.
 //!
 //! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
-//! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: hidden values beside newer ones.
+//! - `expiries.rs`: the expiries of a key, and which count. `expired.rs`: hidden values beside newer ones.
 //! - `increments.rs`: the short path of counters. `ids.rs`: counters whose increments have ids.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 //!
@@ -52,8 +52,8 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    /// Returns the number of keys that have a value and have not expired. If many have expired at once, some of them can
-    /// still count.
+    /// Returns the number of keys that have a value and have not expired. If many have expired at once, some
+    /// of them can still count.
     pub(crate) const fn visible(&self) -> usize {
         self.alive - self.hidden
     }
@@ -72,16 +72,16 @@ pub struct Keyspace {
     /// The cells of the names at each place.
     cells: [Cells; DATABASES],
     now: u64,
-    /// The latest expiry that has passed, with its cell. Earlier than the time while many keys are still to be counted.
+    /// The latest expiry that has passed, with its cell. It lags while many keys are still to be counted.
     counted: (u64, u32),
     /// The number of keys whose expiry has passed.
     expired: u64,
     /// The expiry and cell of each key that has an expiry.
     expiries: BTreeSet<(u64, u32)>,
-    /// The [cleanup time](Object::cleanup_time) and cell of each key with newer values than those that an expiry hides, or with marks.
+    /// The [cleanup time](Object::cleanup_time) and cell of each key with marks, or new beside hidden values.
     mixed: BTreeSet<(u64, u32)>,
     with_ids: CountersWithIds,
-    /// The cells of the counters whose latest increments by this site are not in a frame yet, with the sum before these increments.
+    /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
     /// The cells and earlier sums of counters with pending increments whose sum is no integer of 64 bits.
     fractions: Vec<(u32, Number)>,
@@ -308,8 +308,8 @@ impl Keyspace {
         &mut self.leftovers
     }
 
-    /// Applies a change to a hash, set, sorted set or list without anything else under its key. Returns `None` if the general path
-    /// is needed.
+    /// Applies a change to a hash, set, sorted set or list without anything else under its key. Returns
+    /// `None` if the general path is needed.
     fn apply_to_part(
         &mut self,
         cell: u32,
@@ -357,8 +357,8 @@ impl Keyspace {
         Some(())
     }
 
-    /// Replaces a written string, if nothing else is under the key, not even an expiry. Returns false otherwise. `at` is the
-    /// time of the write, and `since` that from which it keeps the key.
+    /// Replaces a written string, if nothing else is under the key, not even an expiry. Returns false
+    /// otherwise. `at` is the time of the write, and `since` that from which it keeps the key.
     #[inline]
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
         let short = self.find(key).and_then(|cell| self.table.at(cell)).map(|(_, short)| *short);
@@ -366,7 +366,7 @@ impl Keyspace {
         object.is_some_and(|object| object.overwrite(value, dot, at, since))
     }
 
-    /// Changes the object at a cell, updates the number of live keys and the expiries, and frees unused memory.
+    /// Changes the object at a cell, updates the live key count and the expiries, and frees spare memory.
     fn change(&mut self, cell: u32, change: impl FnOnce(&mut Object)) {
         let Some((name, short)) = self.table.entry_mut(cell) else { return };
         let place = usize::from(place_of(name));
@@ -415,8 +415,8 @@ impl Keyspace {
         self.moves.forget(cell);
     }
 
-    /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys can have many members,
-    /// so freeing them can take seconds.
+    /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys
+    /// can have many members, so freeing them can take seconds.
     pub(crate) fn replace(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
         let mut new = Self { now: self.now, counted: self.counted, uses, ..Self::new(self.seed, self.me) };
@@ -442,8 +442,8 @@ impl Keyspace {
         entries.filter(|(_, content)| content.is_alive()).map(|(name, _)| name)
     }
 
-    /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`. List 0 has
-    /// those that the expiry hides, and list 1 those with newer values.
+    /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`.
+    /// List 0 has those that the expiry hides, and list 1 those with newer values.
     pub(crate) fn hiding(
         &self,
         list: usize,
@@ -464,7 +464,7 @@ impl Keyspace {
         self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
     }
 
-    /// Returns the allocated memory that the next keys will use: that of removed ones, and what was reserved in advance.
+    /// Returns the allocated memory that the next keys will use: that of removed ones, and what is reserved.
     pub fn spare_memory(&self) -> usize {
         self.table.spare() + self.contents.spare()
     }
@@ -526,7 +526,7 @@ impl Keyspace {
         self.lazy_free.add(content);
     }
 
-    /// Takes large content that was removed. Freeing it can take seconds, so a host does that in another thread.
+    /// Takes large content that was removed. Freeing it can take seconds, so a host uses another thread.
     pub fn take_lazy_free(&mut self) -> LazyFree {
         std::mem::take(&mut self.lazy_free)
     }

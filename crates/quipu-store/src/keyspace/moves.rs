@@ -1,4 +1,4 @@
-//! Keys whose entries have moved to other cells. A [snapshot](crate::Store::snapshot_chunk) that is in the middle of such a key restarts that key.
+//! Keys whose entries have moved to other cells. A snapshot in the middle of such a key restarts it.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The content of one key.
 //!
-//! A key holds several types at once if two sites concurrently gave it different ones. Readers see the first of them, in
-//! the order of [`Kind`].
+//! A key holds several types at once if two sites concurrently gave it different ones. Readers see the first
+//! of them, in the order of [`Kind`].
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -44,7 +44,7 @@ pub(crate) struct Env<'a> {
     pub(crate) seed: u64,
 }
 
-/// The encoding of an object, or of a part of one, in a snapshot of the store. This is all that format 4 knows.
+/// The encoding of an object, or of a part of one, in a snapshot. This is all that format 4 knows.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct ObjectSnapshot<'a> {
     pub(crate) scalar: Cow<'a, Scalar>,
@@ -124,7 +124,7 @@ impl Object {
         if is_alone { self.parts.only() } else { None }
     }
 
-    /// Returns true if there is one written string, and nothing else except expiries. Most keys are like that.
+    /// Returns true if there is one written string, and otherwise only expiries. Most keys qualify.
     #[inline]
     pub(crate) fn is_written_string(&self) -> bool {
         self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
@@ -141,7 +141,7 @@ impl Object {
         self.expiries.next(self.hidden_until())
     }
 
-    /// Returns true if only `me` can remove what is left: leftovers of a type, or an expiry after `passed` without a value.
+    /// Returns true if only `me` can remove the rest: leftovers, or an expiry after `passed` without a value.
     pub(crate) fn has_leftovers(&self, me: Incarnation, passed: u64) -> bool {
         let is_own = |expiry: &Expiry| expiry.dot.incarnation() == me && expiry.until > passed;
         let expired = self.expired.as_ref();
@@ -185,7 +185,7 @@ impl Object {
         is_moved
     }
 
-    /// Replaces a string without an expiry by a later one of this site. Returns false if there is anything else.
+    /// Replaces a string without an expiry by a later one of this site. Returns false if there is more.
     #[inline]
     pub(crate) fn overwrite(&mut self, value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
         if !self.is_written_string() {
@@ -301,9 +301,10 @@ impl Object {
     }
 }
 
-/// Returns how much of a key the next chunk of a snapshot takes: the cells of all parts from `from` on, and everything else, which
-/// has the size `rest`, with the first of them. Returns the end of these cells, or `None` if nothing follows, and the
-/// approximate size, which is about `room` bytes. There is at least one cell.
+/// Returns how much of a key the next chunk of a snapshot takes: the cells of all parts from `from` on, and
+/// everything else, which has the size `rest`, with the first of them. Returns the end of these cells, or
+/// `None` if nothing follows, and the approximate size, which is about `room` bytes. There is at least one
+/// cell.
 pub(crate) fn chunk_of<'a>(
     parts: &(impl Iterator<Item = &'a dyn Part> + Clone),
     rest: usize,
@@ -328,8 +329,8 @@ impl Object {
         chunk_of(&self.all_parts().map(|part| &**part), OVERHEAD + self.scalar.size(), from, room)
     }
 
-    /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
-    /// all there is.
+    /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at
+    /// 0, the cells are all there is.
     pub(crate) fn snapshot(&self, cells: &Range<u32>) -> ObjectSnapshot<'_> {
         let rest = (cells.start == 0).then_some(self);
         let expiries = rest.into_iter().flat_map(|all| all.expiries.iter());
@@ -424,7 +425,7 @@ impl Object {
         self.tidy();
     }
 
-    /// Returns the time at which an expiry began, unless a snapshot says that: the time of the write that set it.
+    /// Returns when an expiry began, unless a snapshot says that: the time of the write that set it.
     fn default_since(&self, dot: Dot, history: &History) -> u64 {
         let rounded = history.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }

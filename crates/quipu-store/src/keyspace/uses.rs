@@ -1,7 +1,7 @@
 //! The time or number of uses of each key. They decide which key goes when memory is full.
 //!
-//! Each cell of the table has a stamp of 4 bytes, beside the table, and only while a [measure](Measure) is chosen. Most commands
-//! cost one write to memory then, and nothing otherwise.
+//! Each cell of the table has a stamp of 4 bytes, beside the table, and only while a [measure](Measure) is
+//! chosen. Most commands cost one write to memory then, and nothing otherwise.
 
 use super::Keyspace;
 
@@ -11,13 +11,13 @@ const BLOCK: usize = 4096;
 /// The unit of times, in milliseconds.
 const UNIT: u64 = 100;
 
-/// The stamp of the time at which the measure was chosen. Lower ones are for restored keys, which can have been idle for two years.
+/// The stamp when the measure was chosen. Lower ones are for restored keys, idle for up to two years.
 const BEGIN: u32 = 600 * (1 << 20) + 1;
 
 /// Other sites hear of a key once in this time, however often it is read.
 const MINUTE: u64 = 60_000;
 
-/// Maximum number of keys that other sites hear of at a time. The rest is left out, because a key that is read often comes again.
+/// Maximum number of keys that other sites hear of at a time. The rest is left out: a hot key comes again.
 const MAX_RECENTLY_READ: usize = 1000;
 
 /// The count that a new key begins with, so that it is not removed before it can be used again. As in Redis.
@@ -38,8 +38,8 @@ pub(crate) enum Measure {
 /// The stamps of all cells. 0 stands for a key that was not used since the measure was chosen.
 pub(crate) struct Uses {
     measure: Measure,
-    /// How slowly counts grow, and the minutes after which an unused key's count falls by one. The names are those of Redis:
-    /// `lfu-log-factor` and `lfu-decay-time`.
+    /// How slowly counts grow, and the minutes after which an unused key's count falls by one. The names are
+    /// those of Redis: `lfu-log-factor` and `lfu-decay-time`.
     factor: u32,
     decay: u32,
     /// True while commands do not count as uses.
@@ -76,7 +76,7 @@ impl Uses {
         self.blocks.get(cell / BLOCK).and_then(|block| block.get(cell % BLOCK)).copied().unwrap_or(0)
     }
 
-    /// Returns the stamp of a key's last use. A key without one counts as used just before the measure was chosen.
+    /// Returns the stamp of a key's last use. Without one, it is from just before the measure was chosen.
     fn time(&self, cell: u32) -> u32 {
         Some(self.stamp(cell)).filter(|stamp| *stamp != 0).unwrap_or(BEGIN - 1)
     }
@@ -168,7 +168,7 @@ impl Keyspace {
         }
     }
 
-    /// Gives a restored key its idle time in seconds, or its count. Times are noted from the first such key on.
+    /// Gives a restored key its idle time in seconds, or its count. Times are noted from then on.
     pub(crate) fn restore_uses(&mut self, key: &[u8], idle: Option<u64>, count: Option<u8>) {
         let Some(cell) = self.find(key) else { return };
         match (self.counts_uses(), idle, count) {
@@ -193,7 +193,7 @@ impl Keyspace {
         }
     }
 
-    /// Takes the keys that were read here lately, each with its count, so that other sites do not evict them first.
+    /// Takes the keys read here lately, each with its count, so that other sites do not evict them first.
     pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
         let keys = std::mem::take(&mut self.uses.recently_read);
         let counts: Vec<u8> = keys.iter().map(|key| self.frequency(key)).collect();
@@ -251,7 +251,7 @@ impl Keyspace {
         self.uses.decay = decay;
     }
 
-    /// Makes the next commands leave the idle time and the frequency of their keys unchanged, as `CLIENT NO-TOUCH` does.
+    /// Keeps the next commands from changing idle times and frequencies, as `CLIENT NO-TOUCH` does.
     #[inline]
     pub const fn set_no_touch(&mut self, is_on: bool) {
         self.uses.is_no_touch = is_on;

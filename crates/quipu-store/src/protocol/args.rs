@@ -69,7 +69,7 @@ pub(crate) const fn unlimited(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }
 
-/// Returns the indexes below `len` from `first` to `last`, both included. Negative numbers count from the end.
+/// Returns the indexes below `len` from `first` to `last`, inclusive. Negatives count from the end.
 pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
     let index = |at: i64| if at < 0 { at.saturating_add_unsigned(len as u64) } else { at };
     let bound = |at: i64| usize::try_from(at).unwrap_or(0).min(len);

@@ -5,8 +5,7 @@
 pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
     let mut at = 0;
     let mut from = 0;
-    // The positions to resume from if the pattern after the last star does not match: after the star, one character
-    // later.
+    // The positions to resume from after a mismatch: after the star, one character later.
     let mut retry = None;
     while from < text.len() || at < pattern.len() {
         if pattern.get(at) == Some(&b'*') {
@@ -41,7 +40,7 @@ fn one(pattern: &[u8], character: u8) -> Option<usize> {
     }
 }
 
-/// Matches a character against a class, after its `[`. Without a closing bracket the class ends with the pattern, as in Redis.
+/// Matches a character against a class, after its `[`. An open class ends with the pattern, as in Redis.
 fn class(pattern: &[u8], character: u8) -> Option<usize> {
     let (negated, mut at) = if pattern.first() == Some(&b'^') { (true, 1) } else { (false, 0) };
     let mut found = false;

@@ -44,18 +44,18 @@ pub trait Output {
     fn map(&mut self, pairs: usize);
     /// The beginning of an unordered list without duplicates.
     fn set(&mut self, length: usize);
-    /// The beginning of a list of pairs that may repeat. Each pair begins with [`pair`](Output::pair). In RESP2 it is
-    /// two parts of the list.
+    /// The beginning of a list of pairs that may repeat. Each pair begins with [`pair`](Output::pair). In
+    /// RESP2 it is two parts of the list.
     fn pairs(&mut self, pairs: usize);
     /// The beginning of one of the `pairs`.
     fn pair(&mut self);
-    /// The beginning of a map from streams to their entries. Each stream begins with [`stream`](Output::stream). In RESP2 the map is
-    /// a list of pairs.
+    /// The beginning of a map from streams to their entries. Each stream begins with
+    /// [`stream`](Output::stream). In RESP2 the map is a list of pairs.
     fn streams(&mut self, streams: usize);
     /// The beginning of one of the `streams`.
     fn stream(&mut self);
-    /// Returns true once the reply has exceeded the receiver's limit, and is discarded. A command whose reply is not bounded by
-    /// the size of its keys then stops.
+    /// Returns true once the reply has exceeded the receiver's limit, and is discarded. A command whose reply
+    /// is not bounded by the size of its keys then stops.
     fn is_full(&self) -> bool {
         false
     }
@@ -194,7 +194,7 @@ enum Capacity {
 }
 
 impl Recording {
-    /// Records a reply if the whole recording then has about `limit` bytes at most, or only one part. Returns false otherwise.
+    /// Records a reply if the recording then has at most about `limit` bytes or one part. False if not.
     pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
         let begin = self.0.len();
         self.1 = Capacity::Until(limit);
@@ -221,7 +221,7 @@ impl Recording {
     }
 }
 
-/// Defines `ReplyPart` with a variant for each listed method of [`Output`], and the code that records and plays these calls.
+/// Defines `ReplyPart` with a variant for each listed [`Output`] method, and records and plays them.
 macro_rules! reply_parts {
     ($($variant:ident = $method:ident($($(#[$serde:meta])* $arg:ident: $type:ty),*),)*) => {
         /// One call of an [`Output`].

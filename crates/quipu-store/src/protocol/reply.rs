@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::error::Result;
 use super::output::Output;
 
-/// A value that can be written as a reply. Slices and tuples are arrays, `None` is a null, and a `bool` is 0 or 1.
+/// A value as a reply. Slices and tuples are arrays, `None` is a null, and a `bool` is 0 or 1.
 pub(crate) trait ToReply {
     fn write_to(&self, out: &mut dyn Output);
 }
@@ -69,7 +69,7 @@ pub(crate) struct Null;
 /// A null in place of an array.
 pub(crate) struct NullArray;
 
-/// Implements [`ToReply`] for each row: the type parameters in brackets, the type, and the statement that writes a value.
+/// Implements [`ToReply`] for each row: type parameters in brackets, the type, and how a value is written.
 macro_rules! to_reply {
     ($([$($parameters:tt)*] $type:ty, |$value:pat_param, $out:ident| $write:expr;)*) => {
         $(impl<$($parameters)*> ToReply for $type {

@@ -48,8 +48,8 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole, whatever `COUNT` is, because
-    /// clients of Redis rely on it.
+    /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole,
+    /// whatever `COUNT` is, because clients of Redis rely on it.
     pub(crate) fn of_parts(is_small: bool, args: Args<'a>, scanned: Scanned) -> Result<Self> {
         let mut scan = Self::parse(args[1], &args[2..], scanned)?;
         if is_small {
@@ -69,8 +69,8 @@ impl<'a> Scan<'a> {
         entries.filter(|entry| self.from == 0 && fits(entry)).collect()
     }
 
-    /// Returns the matching ones of the next `count` entries among `cells` that are shown, and the cursor to continue from,
-    /// which is 0 at the end.
+    /// Returns the matching ones of the next `count` entries among `cells` that are shown, and the cursor to
+    /// continue from, which is 0 at the end.
     pub(crate) fn page<'b, V>(
         &self,
         table: &'b Table<V>,

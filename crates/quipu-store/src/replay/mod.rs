@@ -1,7 +1,7 @@
-//! The commands that a Redis or Valkey writes to its append-only file and sends to its replicas, translated for this store.
+//! The commands in the append-only file and replication stream of Redis or Valkey, translated for this store.
 //!
-//! Each command has had its effect at the source, so its conditions no longer matter. Options are recognized by their position:
-//! a key, field or value can have any name. `streams.rs` has the commands for streams.
+//! Each command has had its effect at the source, so its conditions no longer matter. Options are recognized
+//! by their position: a key, field or value can have any name. `streams.rs` has the commands for streams.
 //!
 //! Imports: `command`, `database`, `execute`, `number`, `protocol`, `store`, `types`.
 
@@ -206,7 +206,7 @@ impl<'a> Translation<'a> {
     }
 }
 
-/// Splits a command of the source into commands of one key each, where the result is the same. The keys can be in different shards.
+/// Splits a command into one for each key, if the result is the same. Keys can be in different shards.
 pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     find(SPLITTERS, args).and_then(|split| split(args)).unwrap_or_else(|| vec![args.to_vec()])
 }
@@ -327,7 +327,7 @@ fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<T
     Some(write)
 }
 
-/// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` arguments. Returns the list and the options.
+/// Finds a list such as `FIELDS 2 a b` in options. Items have `width` arguments. Returns it and the options.
 fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], OtherArgs<'a>)> {
     let at = args.iter().position(|arg| is(arg, name))?;
     let length = number(args.get(at + 1)?)?.checked_mul(width)?;

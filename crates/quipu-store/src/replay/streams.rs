@@ -1,4 +1,4 @@
-//! The source's commands for streams. Since Redis 8.2, a removal says what happens to the references of consumer groups.
+//! Commands for streams. Since Redis 8.2, a removal says what happens to group references.
 
 use super::{PRODUCER_IDS, SourceCall, Translation, listed, number};
 use crate::protocol::{choice, is};
@@ -105,7 +105,7 @@ pub(super) fn xtrim<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     trim(Translation::default(), call, &options, None)
 }
 
-/// Returns true if a group has not read an entry, or has it pending. The group `except` has just acknowledged it.
+/// Returns true if a group has not read an entry, or has it pending. `except` has just acknowledged it.
 fn is_referenced(stream: &Stream, id: Id, except: Option<&[u8]>) -> bool {
     stream
         .groups()

@@ -245,7 +245,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Returns the only argument of the function with this name. Fails with the text `invalid` if it is outside of the range.
+/// Returns the only argument of the function with this name. Fails with `invalid` if it is out of range.
 fn setting(call: &Call<'_>, name: &str, range: RangeInclusive<i64>, invalid: &str) -> Result<i64, Error> {
     if call.len() != 1 {
         return Err(coded_error(call, &format!("ERR redis.{name}() requires one argument.")));

@@ -20,7 +20,7 @@ const MAX_PROGRAM_BYTES: usize = 16 << 20;
 const NAME: &str = "user_script";
 const LIBRARY: &str = "user_function";
 
-/// Runs a library, and then one of its functions. Its own functions hide from the library what it must not use, and show it again.
+/// Runs a library, and then one of its functions. It hides what the library must not use, and restores it.
 const LAUNCHER: &[u8] = b"
 local library, open, close, name = ...
 local keys, arguments, functions = KEYS, ARGV, open()
@@ -91,7 +91,7 @@ impl Lease {
 }
 
 impl Interpreter {
-    /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
+    /// Returns the program of a script or library, compiling it if it is new. Fails with the error reply.
     pub(super) fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<Compiled> {
         if let Some(known) = self.programs.get(&(*hash, is_library)) {
             return Ok(known.clone());
@@ -134,7 +134,7 @@ impl Interpreter {
         }
     }
 
-    /// Begins a library, and then its function with this name, if there is one. The hash is that of the library.
+    /// Begins a library, and then its function with this name, if any. The hash is the library's.
     pub(super) fn begin_library(
         &mut self,
         (hash, text): (&Hash, &[u8]),

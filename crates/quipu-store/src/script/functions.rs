@@ -52,7 +52,7 @@ fn name_of(text: &[u8]) -> Result<String> {
     Ok(name)
 }
 
-/// Executes `FUNCTION` with a subcommand that concerns the libraries. The arguments begin with the subcommand.
+/// Executes `FUNCTION` with a subcommand for libraries. The arguments begin with the subcommand.
 pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Output) {
     let result = match args {
         [name, options @ .., text] if is(name, "load") => load_library(store, options, text, out),

@@ -38,7 +38,7 @@ impl Function {
     }
 }
 
-/// The functions with which the launcher of libraries opens and closes the [registry](super::registry::Registry).
+/// The functions with which the library launcher opens and closes the registry.
 pub(super) static HIDDEN: [Native; 2] = [Function::Open.named("open"), Function::Close.named("close")];
 
 /// The function that only libraries see.
@@ -89,8 +89,8 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
     Err(call.error(&format!("Script attempted to access nonexistent global variable '{name}'")))
 });
 
-/// Adds `redis` to the global variables, and prevents changes of all tables that scripts share. Returns the name `redis`, its
-/// value, and its value for libraries.
+/// Adds `redis` to the global variables, and prevents changes of all tables that scripts share. Returns the
+/// name `redis`, its value, and its value for libraries.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
     let maker = machine.maker();

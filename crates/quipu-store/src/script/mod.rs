@@ -1,12 +1,12 @@
 //! Scripts: `EVAL`, `FCALL` and their relatives.
 //!
-//! A script runs in steps, so that a host can serve others meanwhile. It sees the content as it was at its begin: the host
-//! must not change the store until the script has ended. Its changes go into one frame.
+//! A script runs in steps, so that a host can serve others meanwhile. It sees the content as it was at its
+//! begin: the host must not change the store until the script has ended. Its changes go into one frame.
 //!
-//! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each begins with the
-//! settings of the libraries. So one interpreter serves all stores of a thread.
+//! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each
+//! begins with the settings of the libraries. So one interpreter serves all stores of a thread.
 //!
-//! - `engine.rs`: the interpreter. `library.rs`: the table `redis`. `context.rs`: its functions that need the store.
+//! - `engine.rs`: the interpreter. `library.rs`: the table `redis`. `context.rs`: its store functions.
 //! - `replies.rs`: replies as values of Lua, and back. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
 //!
@@ -44,7 +44,7 @@ const SLICE: u64 = 1_000_000;
 /// Maximum number of steps of a script that runs without a pause. They take less than a second.
 const WITHOUT_PAUSE: u64 = 50 * SLICE;
 
-/// Maximum time of a script, and of one that runs without a pause. Only slow commands let a script reach these before its steps end.
+/// Maximum time of a script, and of one without pauses. Only slow commands reach these before the steps end.
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 
@@ -166,7 +166,7 @@ impl Script {
         Lease::take(&mut store.rng).forget_programs();
     }
 
-    /// Returns true if the script that a command runs has the flag `no-cluster`. `script` is the first argument.
+    /// Returns true if a command's script has the flag `no-cluster`. `script` is the first argument.
     pub fn refuses_cluster(store: &Store, command: &CommandSpec, script: &[u8]) -> bool {
         command.script.is_some_and(|source| store.script_flags(source, script).has("no-cluster"))
     }
@@ -210,7 +210,7 @@ impl Script {
         Ok(Self { engine, name, state: ScriptState::new(flags, is_read_only), time: Duration::ZERO })
     }
 
-    /// Runs the script until it has made a number of steps. Returns true if it has ended. `now` is the time of the host.
+    /// Runs the script for a number of steps. Returns true if it has ended. `now` is the host's time.
     fn advance(
         &mut self,
         caller: &mut dyn Caller,

@@ -10,8 +10,8 @@ const DEEPEST: usize = 500;
 /// Largest reply in bytes. A table can contain another one, or a long text, many times.
 const LARGEST: usize = 256 << 20;
 
-/// The size that a value counts in a reply beside its text, and what a table and a double add. Writing a reply cannot pause, so
-/// these follow the time that it takes.
+/// The size that a value counts in a reply beside its text, and what a table and a double add. Writing a
+/// reply cannot pause, so these follow the time that it takes.
 const VALUE: usize = 64;
 const TABLE: usize = 192;
 const DOUBLE: usize = 768;

@@ -1,12 +1,12 @@
 //! Removing keys when memory is full.
 //!
-//! An eviction is a `DEL` by this site: it removes, at all sites, what this one had seen. A site cannot drop a key only for itself,
-//! because sites with the same changes have the same content. So one that is full decides for the others as well, and takes care
-//! of what they need: sites exchange which keys are read, a key counts as used when a change of another site arrives, and a
-//! write that this site had not seen stays.
+//! An eviction is a `DEL` by this site: it removes, at all sites, what this one had seen. A site cannot drop
+//! a key only for itself, because sites with the same changes have the same content. So one that is full
+//! decides for the others as well, and takes care of what they need: sites exchange which keys are read, a
+//! key counts as used when a change of another site arrives, and a write that this site had not seen stays.
 //!
-//! The candidates are found as in Redis. A few random keys are looked at for each eviction, and the best ones so far are
-//! remembered. This comes close to the true order, and needs no list of all keys.
+//! The candidates are found as in Redis. A few random keys are looked at for each eviction, and the best ones
+//! so far are remembered. This comes close to the true order, and needs no list of all keys.
 
 use std::fmt;
 use std::str::FromStr;
@@ -157,14 +157,14 @@ impl EvictionPool {
         let found =
             (0..looks).filter_map(|_| table.random(&mut rng)).find(|cell| self.may_evict(keys, *cell));
         found.or_else(|| {
-            // Few keys have an expiry. A near one is as likely as a distant one, however far the latest of all is away.
+            // Few keys have an expiry. A near one is as likely as a distant one, however late the last is.
             let ahead = 1_u64.checked_shl(rng.u32(..40)).map_or(0, |range| rng.u64(..range));
             let next = keys.next_to_expire(ahead).chain(keys.next_to_expire(0));
             next.take(LOOKS).find(|cell| self.may_evict(keys, *cell))
         })
     }
 
-    /// Returns true if clients see the key at a cell, and the policy allows its removal. Expired keys go by themselves.
+    /// Returns true if clients see the key at a cell, and the policy may remove it. Expired keys go anyway.
     fn may_evict(&self, keys: &Keyspace, cell: u32) -> bool {
         keys.at(cell).is_some_and(|(name, content)| {
             let expiry = content.expiry();

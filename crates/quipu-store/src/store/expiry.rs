@@ -1,13 +1,13 @@
 //! Expiries, and the removal of what they hide.
 //!
-//! A site writes to an expired key before all sites know that it has expired. It first marks the key, so that every site
-//! can tell the new values from the old ones. Nobody removes these before no site can have prolonged them.
+//! A site writes to an expired key before all sites know that it has expired. It first marks the key, so
+//! every site can tell new values from old. These stay while a site may have prolonged them.
 
 use crate::causal::History;
 use crate::keyspace::{Expiry, Keyspace, Object};
 
-/// Keys that a call of [`ExpirySweep::find`] examines in vain at most, for each one that it may remove. A site that returns after a
-/// while does not know the expiries of many keys yet.
+/// Keys that a call of [`ExpirySweep::find`] examines in vain at most, for each one that it may remove. A
+/// site that returns after a while does not know the expiries of many keys yet.
 const IN_VAIN: usize = 10;
 
 /// The search for keys with hidden values that can be removed.
@@ -20,7 +20,7 @@ pub(super) struct ExpirySweep {
 }
 
 impl ExpirySweep {
-    /// Returns at most `max` keys that expired after `since` and up to `until`. `is_due` decides about each, from the time of its expiry.
+    /// Returns at most `max` keys expired after `since` and up to `until`. `is_due` decides by expiry time.
     pub(super) fn find(
         &mut self,
         keys: &Keyspace,
@@ -55,8 +55,8 @@ impl ExpirySweep {
     }
 }
 
-/// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
-/// can be removed yet.
+/// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns
+/// `None` if nothing can be removed yet.
 pub(super) fn kept_expiries(object: &Object, history: &History, since: u64, until: u64) -> Option<Vec<u64>> {
     let written = object.expiries.written(history);
     let passed = object.passed(until);

@@ -1,8 +1,9 @@
 //! Fencing tokens.
 //!
-//! A home numbers its changes consecutively, in a **series**. A series begins above every token that the home knows, and not below the
-//! time in microseconds. The first rule is enough after a planned move. The second covers tokens that the home cannot know: those from
-//! before a forced move or a restore. Tokens grow more slowly than the time, so a partitioned old home stays below the new one.
+//! A home numbers its changes consecutively, in a **series**. A series begins above every token that the home
+//! knows, and not below the time in microseconds. The first rule is enough after a planned move. The second
+//! covers tokens that the home cannot know: those from before a forced move or a restore. Tokens grow more
+//! slowly than the time, so a partitioned old home stays below the new one.
 //!
 //! Format 5 has no series. Its tokens have the home's epoch in the high bits, and series begin above them.
 
@@ -19,20 +20,20 @@ pub(super) const EPOCHS: u64 = (1 << 13) - 1;
 /// The bits of a token below the epoch. The reply is a signed integer.
 const POSITION_BITS: u32 = 50;
 
-/// The lowest epoch in the tokens of a series. It is the highest one whose tokens are exact in Lua and JavaScript.
+/// The lowest epoch in the tokens of a series. It is the highest that is exact in Lua and JavaScript.
 const MIN_EPOCH: u64 = 7;
 
 /// The beginning of 2020, in milliseconds since 1970.
 const ORIGIN: u64 = 1_577_836_800_000;
 
-/// Bounds of the time in a token, in microseconds. Positions in format 5 are below them, and a wrong clock leaves room above them.
+/// Bounds of the time in a token, in microseconds. Format 5 is below them, and a wrong clock leaves room.
 const MIN_TIME: u64 = 1 << 44;
 const MAX_TIME: u64 = (1 << POSITION_BITS) - MIN_TIME;
 
 /// The time by which the clock of an unknown earlier home can be ahead, in milliseconds.
 const MAX_SKEW: u64 = 10_000;
 
-/// The number of tokens that are skipped if the end of a known series may be missing. The time covers larger losses.
+/// The number of tokens skipped if the end of a known series may be missing. The time covers larger losses.
 const SKIPPED: u64 = 1 << 16;
 
 /// The number of tokens that are skipped if a wrong clock has put them far ahead of the time.
@@ -73,7 +74,7 @@ impl Fences {
         self.doubt = self.doubt.max(doubt);
     }
 
-    /// Notes a series of an earlier incarnation of this site. It was above the series that this site could not know of.
+    /// Notes a series of an earlier incarnation here. It was above those that this site could not know.
     pub(super) fn inherit(&mut self) {
         self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
     }

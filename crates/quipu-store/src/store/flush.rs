@@ -1,8 +1,8 @@
 //! `FLUSHALL` as one change.
 //!
-//! The change removes everything that its author had seen. A store that knows more goes on with an empty content, and
-//! applies again what the author had not seen. For this it remembers its latest frames: an author lacks only what is on
-//! its way, if [`Recent::allow_flush`] is used as described there.
+//! The change removes everything that its author had seen. A store that knows more goes on with an empty
+//! content, and applies again what the author had not seen. For this it remembers its latest frames: an
+//! author lacks only what is on its way, if [`Recent::allow_flush`] is used as described there.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -47,22 +47,22 @@ impl Recent {
         Self { max: usize::MAX, may_flush: self.may_flush, ..Self::restored(self.removed.clone(), frames) }
     }
 
-    /// Takes over the limit of a store that this one replaces. This store may lack frames that the others have forgotten.
+    /// Takes over the limit of a replaced store. This one may lack frames that the others have forgotten.
     pub(super) const fn take_place_of(&mut self, old: &Self) {
         self.may_flush = false;
         self.max = old.max;
     }
 
-    /// Allows `FLUSHALL` to be one change instead of one for each key. Every other site must be linked, and this one must
-    /// have had everything that they had at some time since its start. Otherwise another site might no longer remember what
-    /// this one lacks, and would need a snapshot of the content.
+    /// Allows `FLUSHALL` to be one change instead of one for each key. Every other site must be linked, and
+    /// this one must have had everything that they had at some time since its start. Otherwise another site
+    /// might no longer remember what this one lacks, and would need a snapshot of the content.
     pub const fn allow_flush(&mut self, is_allowed: bool) {
         self.may_flush = is_allowed;
     }
 
-    /// Forgets the oldest frames that no flush of another site can need. `is_known_by_all` is called with an incarnation and the
-    /// number of its change: all sites must have the change, and this one everything that they did before they had it. A site
-    /// that `is_alone` remembers no frames until the next call.
+    /// Forgets the oldest frames that no flush of another site can need. `is_known_by_all` is called with an
+    /// incarnation and the number of its change: all sites must have the change, and this one everything that
+    /// they did before they had it. A site that `is_alone` remembers no frames until the next call.
     pub fn forget(&mut self, is_known_by_all: impl Fn(ReplicaId, u64) -> bool, is_alone: bool) {
         self.is_unused = is_alone;
         let is_known = |frame: &mut Frame| is_known_by_all(frame.incarnation, frame.last);
@@ -136,7 +136,7 @@ impl Recent {
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
-    /// Returns true if the frames contain all known changes that the author of a flush had not seen, unless they are removed.
+    /// Returns true if the frames contain all known changes unseen by a flush's author, except removed ones.
     pub(super) fn has_unseen(&self, flush: &Header, history: &History) -> bool {
         let Some(mut numbers) = seen_at(history, flush) else { return false };
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {

@@ -1,7 +1,7 @@
 //! Homes: the sites at which some commands run for all sites.
 //!
-//! The result of another site's request is a change in the home's frames. It arrives there after everything that the home
-//! knew, so no client reads older data than its reply.
+//! The result of another site's request is a change in the home's frames. It arrives there after everything
+//! that the home knew, so no client reads older data than its reply.
 
 use std::collections::BTreeMap;
 
@@ -98,12 +98,12 @@ impl HomeMap {
         self.by_prefix.values().chain(self.removed.values()).map(|home| home.epoch).max().unwrap_or(0)
     }
 
-    /// Returns the home of a stored name and its prefix: the longest one that fits. Prefixes hold for all databases.
+    /// Returns the home of a stored name and its prefix: the longest match. Prefixes apply to all databases.
     pub fn home_of(&self, name: &[u8]) -> Option<(&[u8], &Home)> {
         self.of_key(key_at(name))
     }
 
-    /// Notes that the data directory may lack tokens that were given out, because it comes from a backup or a repair.
+    /// Notes that the data directory may lack issued tokens, because it comes from a backup or a repair.
     pub fn note_restored(&mut self) {
         self.fences.note_restored();
     }
@@ -144,7 +144,7 @@ impl HomeMap {
         Some(homes)
     }
 
-    /// Notes a change of homes or a series, which was written in `format`. Returns false for any other change.
+    /// Notes a change of homes or a series, written in `format`. Returns false for any other change.
     fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
@@ -219,14 +219,15 @@ impl HomeMap {
 }
 
 impl Store {
-    /// Makes a site the home of all keys with a prefix, or lets every site decide if the name is empty. If this site is the
-    /// home, it decides nothing from now on. Otherwise the move is `forced`: the previous home does not know of it yet.
+    /// Makes a site the home of all keys with a prefix, or lets every site decide if the name is empty. If
+    /// this site is the home, it decides nothing from now on. Otherwise the move is `forced`: the previous
+    /// home does not know of it yet.
     pub fn set_home(&mut self, prefix: &[u8], site: &str, forced: bool) {
         let from = if forced { String::new() } else { self.id().node.to_string() };
         self.move_home(prefix, site, from, self.now);
     }
 
-    /// Removes the home of a prefix, as [`Store::set_home`] moves it. The home of the next shorter prefix takes its keys.
+    /// Removes the home of a prefix, as [`Store::set_home`] moves it. The next shorter prefix takes over.
     pub(crate) fn remove_home(&mut self, prefix: &[u8], forced: bool) {
         self.set_home(prefix, REMOVED, forced);
     }
@@ -245,7 +246,7 @@ impl Store {
         }
     }
 
-    /// Returns the prefix of a home that another site has moved here and this one has not confirmed, and that site's clock.
+    /// Returns the prefix of a home that another site has moved here, if unconfirmed, and that site's clock.
     pub fn handed_over(&self) -> Option<(Vec<u8>, u64)> {
         self.homes.handed_over(self.id().node)
     }
@@ -264,7 +265,7 @@ impl Store {
         site == self.id().node.as_str() || self.peers.linked().contains(site)
     }
 
-    /// Adds the result of a request. The incarnation that asked has the results of all its requests before the number `before`.
+    /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
     pub fn answer(&mut self, incarnation: ReplicaId, number: u64, before: u64, reply: &[u8]) {
         self.decide(&Change::Result { incarnation, number, before, reply: Bytes::new(reply) });
     }
@@ -274,13 +275,13 @@ impl Store {
         self.note_decision(change, self.format);
     }
 
-    /// Notes a change of homes, a series or a result, which was written in `format`. Returns false for any other change.
+    /// Notes a change of homes, a series or a result, written in `format`. Returns false for others.
     pub(super) fn note_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
         self.homes.note(change, format, me) || self.answers.note(change, me)
     }
 
-    /// Returns the rank of what is written next under a key: more than 0 if its home decides. The write then has a fencing token.
+    /// Returns the rank of a key's next write: above 0 if its home decides. It then has a fencing token.
     pub(crate) fn rank(&mut self, key: &[u8]) -> u64 {
         if !self.homes.is_deciding() {
             return 0;
@@ -297,7 +298,7 @@ impl Store {
         epoch.min(EPOCHS) << CLOCK_BITS
     }
 
-    /// Returns the token of the string under a key, if a home has decided it. Later decisions have higher tokens.
+    /// Returns the token of a key's string, if a home has decided it. Later decisions have higher tokens.
     pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
         let token = self.homes.fences.token(self.history.id(dot.incarnation()), dot.number());

@@ -1,4 +1,4 @@
-//! Values that a store lacks. It has a patch of a string, but a concurrent change had replaced what the patch was made on.
+//! Values that a store lacks. It has a patch of a string, but a concurrent change had replaced its base.
 
 use std::collections::BTreeSet;
 
@@ -81,7 +81,7 @@ mod tests {
         }
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(paris.outbox.unsent_memory() <= BUFFER, "the memory of the longest change is not kept");
-        // The frames after the head repeat changes that the chunk already has. What the first patch refers to is gone.
+        // The frames after the head repeat changes that the chunk has. The first patch's base is gone.
         let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
         apply(&mut oslo, &frames);

@@ -1,18 +1,18 @@
 //! The store: a keyspace that makes and receives changes. It knows no commands.
 //!
-//! [`Store`] composes parts, each with its own state and methods. Its own methods are those that need several parts:
+//! [`Store`] composes parts, each with its own state and methods. Its own methods need several parts:
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
-//! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: the sites that decide for all.
+//! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //!
 //! The parts:
 //!
-//! - `outbox.rs`: frames that the host has not taken yet. `flush.rs`: frames that a `FLUSHALL` of another site may need.
-//! - `sums.rs`: the increments that a removal or a fold names. `missing.rs`: patched strings whose value is unknown.
+//! - `outbox.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
+//! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn.
-//! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests to homes, fencing tokens, and the linked sites.
-//! - `save.rs`: an RDB file in progress. `replay.rs`: notes while the commands of a Redis are replayed. `scripts/`: known scripts.
+//! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
+//! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
 //! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `number`, `ordered`, `protocol`, `types`.
 
@@ -75,17 +75,19 @@ const WRONG: u64 = 60_000;
 /// Time for which ids are remembered by default, in milliseconds: a day.
 const ID_TIME: u64 = 24 * 60 * 60 * 1000;
 
-/// Maximum number of starts with which a site begins to work. The rest of the 65,535 indexes is for sites that start before they know of each other.
+/// Maximum number of starts with which a site begins to work. The rest of the 65,535 indexes is for sites
+/// that start before they know of each other.
 const MAX_STARTS: usize = 65_000;
 
-/// Number of starts from which the operator is warned. The memory for what they had seen grows with its square, and is 100 MB by then.
+/// Number of starts that causes a warning. Their memory grows with its square, and is 100 MB by then.
 const WARN_STARTS: usize = 5_000;
 
 /// The keyspace of one site.
 ///
-/// The host passes commands in with [`execute`](crate::execute()), takes the changes out with [`Store::take_frames`], and passes
-/// the frames of other sites in with [`Store::receive`]. Two stores with equal [versions](Store::version) have equal
-/// content. Methods that take a key take its [stored name](Database::name_of).
+/// The host passes commands in with [`execute`](crate::execute()), takes the changes out with
+/// [`Store::take_frames`], and passes the frames of other sites in with [`Store::receive`]. Two stores with
+/// equal [versions](Store::version) have equal content. Methods that take a key take its [stored
+/// name](Database::name_of).
 pub struct Store {
     /// All keys.
     pub keys: Keyspace,
@@ -162,8 +164,8 @@ pub struct Lookups {
 }
 
 impl Store {
-    /// Creates an empty store that writes as `me`. No store may have written as this id before, so use a new random
-    /// number at each start. `seed` is a secret random number.
+    /// Creates an empty store that writes as `me`. No store may have written as this id before, so use a new
+    /// random number at each start. `seed` is a secret random number.
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
             keys: Keyspace::new(seed, 0),
@@ -197,8 +199,8 @@ impl Store {
         }
     }
 
-    /// Takes over the clock, the format, the settings, the watched keys and missing values of a store that this one replaces. The
-    /// watched keys count as changed.
+    /// Takes over the clock, the format, the settings, the watched keys and missing values of a store that
+    /// this one replaces. The watched keys count as changed.
     pub fn take_place_of(&mut self, old: &mut Self) {
         self.seal();
         self.now = old.now;
@@ -244,8 +246,8 @@ impl Store {
         if self.format < format { Err(refusal().into()) } else { Ok(()) }
     }
 
-    /// Lets the store write a format that every site can read. It never writes an older one afterwards, because its content
-    /// may need the newer one.
+    /// Lets the store write a format that every site can read. It never writes an older one afterwards,
+    /// because its content may need the newer one.
     pub fn write_format(&mut self, format: u8) {
         if format > self.format {
             self.seal();
@@ -272,7 +274,7 @@ impl Store {
 
 /// The clock, and the known changes.
 impl Store {
-    /// Sets the wall clock, in milliseconds since 1970. A time up to a minute before an earlier one is ignored, so that
+    /// Sets the wall clock, in ms since 1970. A time up to a minute before an earlier one is ignored, so that
     /// expired keys stay hidden. If the difference is larger, the clock was wrong and has been corrected.
     pub fn set_time(&mut self, now: u64) {
         let now = now.saturating_sub(self.lag);
@@ -287,7 +289,7 @@ impl Store {
         }
     }
 
-    /// Sets a clock back that was wrong, however small the difference is. Keys that it has hidden too early appear again.
+    /// Sets a wrong clock back, however little. Keys that it has hidden too early appear again.
     pub fn set_time_back(&mut self, now: u64) {
         self.seal();
         self.now = self.now.min(now.saturating_sub(self.lag));
@@ -295,7 +297,7 @@ impl Store {
         self.note_time();
     }
 
-    /// Lets the store's clock go behind the host's by `lag` milliseconds from now on. It stands still until then.
+    /// Lets the store's clock trail the host's by `lag` ms from now on. It stands still until then.
     pub const fn set_lag(&mut self, lag: u64) {
         self.lag = lag;
     }
@@ -327,9 +329,9 @@ impl Store {
         self.history.version()
     }
 
-    /// Returns the latest changes that no other known change had seen. Frames are applied in causal order, so a store
-    /// that knows these changes knows the whole [version](Store::version). There are few of them, however often the
-    /// sites were restarted.
+    /// Returns the latest changes that no other known change had seen. Frames are applied in causal order, so
+    /// a store that knows these changes knows the whole [version](Store::version). There are few of them,
+    /// however often the sites were restarted.
     pub fn frontier(&self) -> VersionVector {
         self.history.frontier()
     }
@@ -371,14 +373,16 @@ impl Store {
         self.history.settle(self.me, others, self.now);
     }
 
-    /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters grow. Every member must have
-    /// all changes of `known_by_all`, and this store must have had everything that the members had by then.
+    /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
+    /// grow. Every member must have all changes of `known_by_all`, and this store must have had everything
+    /// that the members had by then.
     pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
         self.known_by_all = self.history.ids().iter().map(|id| known_by_all.of(*id)).collect();
     }
 
-    /// Forgets some ids whose time is over. All `others`, the members, must have the changes of `known_by_all`, and this store
-    /// everything that they had by then. While a site can return that was forgotten, it must have said itself what it has seen.
+    /// Forgets some ids whose time is over. All `others`, the members, must have the changes of
+    /// `known_by_all`, and this store everything that they had by then. While a site can return that was
+    /// forgotten, it must have said itself what it has seen.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
         let others_may_return = history.others_may_return(self.me, others, self.now);
@@ -436,7 +440,7 @@ impl Store {
         (self.databases.number_of(name), key_at(name))
     }
 
-    /// Returns the number of keys that clients can see in the database with a number, and how many keys there have an expiry.
+    /// Returns the number of keys that clients can see in a database, and how many have an expiry.
     pub fn keys_in(&self, number: usize) -> (usize, usize) {
         let Some(database) = self.databases.get(number) else { return (0, 0) };
         (self.len_of(database), self.keys.count_at(database.place()).expiring)
@@ -530,13 +534,13 @@ impl Store {
         length.unwrap_or(0)
     }
 
-    /// Returns the numbers of entries and of consumers in the stream with a stored name, or zeros if there is none.
+    /// Returns the numbers of entries and of consumers in a stream, or zeros if there is none.
     pub fn stream_counts(&self, name: &[u8]) -> (usize, usize) {
         let stream = self.get(name).and_then(Content::part::<Stream>);
         stream.map_or((0, 0), |stream| (stream.len(), stream.count_consumers()))
     }
 
-    /// Returns the dots of the additions that keep a member in a set. A removal made now would remove exactly these.
+    /// Returns the dots of the additions that keep a member in a set. A removal now would take exactly these.
     pub fn additions(&self, key: &[u8], member: &[u8]) -> Vec<quipu_crdt::Dot> {
         let members = self.get(key).and_then(Content::part::<Members>);
         let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
@@ -566,7 +570,7 @@ impl Store {
         self.scripts.libraries(|| self.reserved_fields(LIBRARY_FIELD))
     }
 
-    /// Returns the flags that a script or a function declares. `name` is the first argument of the command that runs it.
+    /// Returns the flags that a script or function declares. `name` is the first argument of its command.
     pub(crate) fn script_flags(&self, source: ScriptSource, name: &[u8]) -> ScriptFlags {
         match source {
             ScriptSource::Function => self.libraries().flags_of(name),

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::frame::{Frame, Header, IncrementWriter};
 use crate::types::Change;
 
-/// Size of a frame's changes, in bytes, after which the next one begins. Sites receive and apply a frame as a whole.
+/// Bytes of a frame's changes after which the next one begins. Sites receive and apply a frame as a whole.
 pub(super) const MAX_FRAME: usize = 16 << 20;
 
 /// Size of the buffer for changes that is kept for the next frame, in bytes.
@@ -56,7 +56,7 @@ impl Outbox {
         self.changes.len() > MAX_FRAME
     }
 
-    /// Lets `write` add the increments that end the open frame. Returns the number of all its changes, and that of the increments.
+    /// Lets `write` add the increments that end the open frame. Counts all its changes, and the increments.
     pub(super) fn finish(&mut self, write: impl FnOnce(&mut IncrementWriter)) -> (u64, u64) {
         write(&mut self.increments);
         (self.count + self.increments.count(), self.increments.count())

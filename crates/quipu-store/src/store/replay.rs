@@ -1,10 +1,10 @@
 //! The state of a store while it replays the commands of a Redis, the *source*.
 //!
-//! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A replayed expiry is
-//! therefore *held*. It is stored with its highest bit set, so that every site sees an expiry that never comes. The site that
-//! has held an expiry releases it when it no longer replays, which includes its next start.
+//! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A
+//! replayed expiry is therefore *held*. It is stored with its highest bit set, so that every site sees an
+//! expiry that never comes. Its site releases it when the replay ends, or at its next start.
 //!
-//! The source never sees what Quipu's clients change. The store notes those changes that a replayed command would undo.
+//! The source never sees what Quipu's clients change. The store notes those that a replay would undo.
 
 use std::collections::BTreeMap;
 
@@ -64,8 +64,8 @@ impl Replay {
         self.is_on = true;
     }
 
-    /// Ends the replay, and examines at most `max` further keys with held expiries. Returns each key for which `may_release` accepts
-    /// all authors of its expiry, with the time.
+    /// Ends the replay, and examines at most `max` further keys with held expiries. Returns each key for
+    /// which `may_release` accepts all authors of its expiry, with the time.
     pub(super) fn release(
         &mut self,
         keys: &Keyspace,

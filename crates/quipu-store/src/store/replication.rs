@@ -1,6 +1,6 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! Every change passes the same parts in the same order: a running save, the notes of a replay, the keyspace, and the clients that watch.
+//! Every change passes these parts in order: a running save, a replay's notes, the keyspace, and watchers.
 
 use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
@@ -27,8 +27,8 @@ pub enum Receipt {
     Known,
     /// Something that the frame's author had seen has not arrived yet. Receive the frame again later.
     Early,
-    /// The frame removes everything that its author had seen. The store knows more, and no longer remembers all of that. It
-    /// needs the content of a site that has applied the frame.
+    /// The frame removes everything that its author had seen. The store knows more, and no longer remembers
+    /// all of that. It needs the content of a site that has applied the frame.
     Forgotten,
 }
 
@@ -58,7 +58,7 @@ impl Store {
         }
     }
 
-    /// Puts the pending increments of a counter into the open frame. `before` is the sum before these increments.
+    /// Puts the pending increments of a counter into the open frame. `before` is the earlier sum.
     fn number_increments(&mut self, cell: u32, before: &Number) {
         let number = self.last_number() + 1;
         if let Some((key, total)) = self.keys.number_increments(cell, number) {
@@ -153,8 +153,8 @@ impl Store {
 
 /// Frames.
 impl Store {
-    /// Returns the changes made here since the last call, in order. The host appends them to its WAL and sends them to
-    /// other sites.
+    /// Returns the changes made here since the last call, in order. The host appends them to its WAL and
+    /// sends them to other sites.
     pub fn take_frames(&mut self) -> impl Iterator<Item = Frame> + '_ {
         self.seal();
         self.outbox.take_sealed()
@@ -204,8 +204,8 @@ impl Store {
         Ok(Receipt::Applied)
     }
 
-    /// Applies a frame although something that its author had seen is lost everywhere. The store counts that as known from
-    /// now on. Fails if the bytes are not a frame. The content is then unchanged.
+    /// Applies a frame although something that its author had seen is lost everywhere. The store counts that
+    /// as known from now on. Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
@@ -215,8 +215,8 @@ impl Store {
         self.receive(frame)
     }
 
-    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a flush: the frame's
-    /// own flush and the reserved key are left out.
+    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a
+    /// flush: the frame's own flush and the reserved key are left out.
     fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
         let Parsed { header, changes, mut increments } = frame;
         let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
@@ -284,8 +284,8 @@ impl Store {
         true
     }
 
-    /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older values, which can
-    /// still arrive.
+    /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older
+    /// values, which can still arrive.
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
         let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
@@ -305,8 +305,9 @@ impl Store {
         }
     }
 
-    /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames that its author
-    /// had not seen, in the order in which they were applied. Fails if the bytes are not a frame. The content is then unchanged.
+    /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames
+    /// that its author had not seen, in the order in which they were applied. Fails if the bytes are not a
+    /// frame. The content is then unchanged.
     pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
         let known = self.recent.with_frames(unseen);
         let before = std::mem::replace(&mut self.recent, known);
@@ -319,8 +320,8 @@ impl Store {
         receipt
     }
 
-    /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies everything again that the
-    /// author had not `seen`.
+    /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies
+    /// everything again that the author had not `seen`.
     fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
         seen.resize(self.history.all_known().len(), 0);
@@ -336,8 +337,8 @@ impl Store {
         }
     }
 
-    /// Applies all remembered frames to the empty content. What their authors had seen before these frames is removed, so
-    /// it has no effect.
+    /// Applies all remembered frames to the empty content. What their authors had seen before these frames is
+    /// removed, so it has no effect.
     fn apply_again(&mut self) {
         let recent = std::mem::take(&mut self.recent);
         let known = self.history.all_known().to_vec();
@@ -376,7 +377,7 @@ impl Store {
         self.note_flush();
     }
 
-    /// Notes that all keys are new: unfinished snapshots begin again, and what clients have changed during a replay is gone.
+    /// Notes that all keys are new: unfinished snapshots begin again, and a replay's notes are void.
     pub(super) fn note_flush(&mut self) {
         self.flushes += 1;
         self.replay.forget_all();
@@ -385,8 +386,8 @@ impl Store {
 
 /// The missing values of patches.
 impl Store {
-    /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it. A site that has the value
-    /// can [write it out](Self::write_out).
+    /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it.
+    /// A site that has the value can [write it out](Self::write_out).
     pub fn missing(&mut self) -> Vec<(Vec<u8>, NodeName)> {
         self.missing.list(&self.keys, &self.history)
     }

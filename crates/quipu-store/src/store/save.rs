@@ -1,8 +1,8 @@
 //! Saving the content as an RDB file while it changes.
 //!
-//! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and clients are served between
-//! them. Before a key changes that is not written yet, its value is. So a save needs memory only for the names of the keys that have
-//! changed meanwhile.
+//! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and
+//! clients are served between them. Before a key changes that is not written yet, its value is. So a save
+//! needs memory only for the names of the keys that have changed meanwhile.
 
 use std::collections::BTreeSet;
 

@@ -1,17 +1,18 @@
 //! Snapshots of the whole content, made in chunks while the store keeps working.
 //!
-//! A snapshot consists of a head and chunks. Chunks are taken at different times, so a key may already hold changes made
-//! after the head was taken. A restored store must therefore receive all frames after the head's version again, at
-//! least up to the version at which the last chunk was taken. Until then its content does not match its version.
-//! Applying a change twice is harmless if all later changes follow.
+//! A snapshot consists of a head and chunks. Chunks are taken at different times, so a key may already hold
+//! changes made after the head was taken. A restored store must therefore receive all frames after the head's
+//! version again, at least up to the version at which the last chunk was taken. Until then its content does
+//! not match its version. Applying a change twice is harmless if all later changes follow.
 //!
-//! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry sets values aside or
-//! brings them back. The next chunk then has the whole key, so that further moves cannot hold up the snapshot.
+//! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry
+//! sets values aside or brings them back. The next chunk then has the whole key, so moves cannot stall it.
 //!
-//! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of its change. An entry stays if
-//! both stores have it, or if the other store does not know its change. The result is nearly always what the frames would have given, but
-//! a store keeps no trace of a removed counter, so it is not exact. A merge therefore ends with a change that is in no frame: other sites
-//! can only reach the new version through a snapshot.
+//! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of
+//! its change. An entry stays if both stores have it, or if the other store does not know its change. The
+//! result is nearly always what the frames would have given, but a store keeps no trace of a removed counter,
+//! so it is not exact. A merge therefore ends with a change that is in no frame: other sites can only reach
+//! the new version through a snapshot.
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -66,8 +67,8 @@ struct SnapshotChunk<'a> {
     keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
 }
 
-/// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk, unless there is
-/// none.
+/// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk,
+/// unless there is none.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
 /// The approximate size of a chunk, in bytes.
@@ -80,8 +81,7 @@ pub struct LoadedSnapshot {
 }
 
 impl Store {
-    /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
-    /// the chunks.
+    /// Returns the head of a snapshot. Call [`Store::take_frames`] first: unsealed changes reach only chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
         let head = SnapshotHead { version: self.format, now: self.now, history: self.history.clone() };
         let head = encode(&head, Vec::new());
@@ -95,8 +95,8 @@ impl Store {
         if self.format < SERIES { head } else { encode(&self.homes.head_extension(), head) }
     }
 
-    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next chunk
-    /// begins, or `None` after the last chunk.
+    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place
+    /// at which the next chunk begins, or `None` after the last chunk.
     pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
         let end = self.keys.end();
         let is_moved = from.part > 0 && self.keys.moves().has_since(from.cell, from.moves);
@@ -133,8 +133,8 @@ impl Store {
         (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
     }
 
-    /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in [`Store::new`].
-    /// Fails if the bytes are not those of [`Store::snapshot_head`].
+    /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in
+    /// [`Store::new`]. Fails if the bytes are not those of [`Store::snapshot_head`].
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
@@ -170,7 +170,7 @@ impl Store {
             return Err(damaged);
         }
         let names: Vec<_> = chunk.ids.iter().map(|id| self.history.index_of(*id)).collect();
-        // An index that is out of range can only come from damaged bytes. It is read as the first incarnation.
+        // An index out of range comes only from damaged bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
             Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
         };
@@ -202,8 +202,8 @@ impl Store {
             .map(|(bytes, _)| bytes)
     }
 
-    /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
-    /// Fails if the two stores together have too many incarnations. The content is then unchanged.
+    /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to
+    /// both contents. Fails if there are too many incarnations. The content is then unchanged.
     pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
@@ -239,8 +239,8 @@ impl Store {
         self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries())));
     }
 
-    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
-    /// is no save. Skipped keys count towards the limit, so a chunk can be shorter or empty.
+    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last
+    /// one. `None` without a save. Skipped keys count too, so a chunk can be shorter or empty.
     pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.history, limit);
         if is_last {

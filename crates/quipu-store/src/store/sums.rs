@@ -1,7 +1,7 @@
 //! The increments of other incarnations that a change takes with it.
 //!
-//! A removal names the sums that its author had seen, so that concurrent increments stay. A fold replaces the sums of a site's earlier
-//! incarnations by one, so that restarts do not make counters grow.
+//! A removal names the sums that its author had seen, so that concurrent increments stay. A fold replaces the
+//! sums of a site's earlier incarnations by one, so that restarts do not make counters grow.
 
 use std::borrow::Cow;
 
@@ -45,7 +45,7 @@ impl<'a> SumReader<'a> {
         Self { history, me, known_by_all: known }
     }
 
-    /// Returns the sums in the string and all fields of a key. Of several sums of one incarnation, the latest is the first.
+    /// Returns the sums in the string and all fields of a key. An incarnation's latest sum comes first.
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content {
             Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
@@ -65,7 +65,7 @@ impl<'a> SumReader<'a> {
         self.seen(content.counter_at(at).into_iter().chain(expired).map(|scalar| (None, scalar)))
     }
 
-    /// Returns the sums in the string and all fields of an object, if `test` is true for their last increment.
+    /// Returns the sums in the string and fields of an object whose last increment passes `test`.
     pub(super) fn in_object(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
         self.matching(scalars(object), test)
     }

@@ -1,5 +1,5 @@
-//! Random executions of three sites. Sites with equal versions must have equal content, and counters must match their
-//! history.
+//! Random executions of three sites. Sites with equal versions must have equal content, and counters must
+//! match their history.
 
 mod bits;
 mod databases;
@@ -158,8 +158,8 @@ impl Cluster {
         format!("s{site} settles")
     }
 
-    /// Lets time pass at a site, or changes a key with expiries. Removals of expired values may come too early: the sites must
-    /// converge all the same.
+    /// Lets time pass at a site, or changes a key with expiries. Removals of expired values may come too
+    /// early: the sites must converge all the same.
     fn expire(&mut self, site: usize) -> String {
         self.seal(site);
         let key = self.rng.usize(..2);
@@ -230,7 +230,7 @@ impl Cluster {
 
     /// Delivers frames until every site has all of them.
     fn heal(&mut self) {
-        // Frames of one round can cause further ones, in which sites drop increments that others have removed.
+        // Frames of one round can cause more, in which sites drop increments removed by others.
         for _ in 0..100 {
             (0..SITES).for_each(|site| self.seal(site));
             let has = |to: usize, from: usize| {
@@ -314,8 +314,8 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
             }
         }
         let mut frames = cluster.frames();
-        // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some cause further
-        // frames.
+        // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some
+        // cause further frames.
         while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
             let source = &mut cluster.sites[0].store;
             let moved = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);

@@ -48,8 +48,8 @@ impl ReadTracker {
         *self = ReadTracker::default();
     }
 
-    /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more
-    /// than `max` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
+    /// Notes that a client has read the key with a stored name. The next change of the key is reported. If
+    /// there are more than `max` keys, or they take more than `max_bytes`, the oldest counts as changed.
     pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
         if let Some((_, clients)) = self.by_key.get_mut(key) {
             if let Err(at) = clients.binary_search(&client) {

@@ -11,7 +11,7 @@ pub struct Watches {
     counts: BTreeMap<Vec<u8>, (u64, usize)>,
     /// The number of changes of the reserved key, which the server always has to know.
     reserved: u64,
-    /// The watched keys for whose elements clients wait, with the number of clients, and true if the key is in `ready`.
+    /// The keys on which clients are blocked, with the number of clients, and true if it is in `ready`.
     awaited: BTreeMap<Vec<u8>, (usize, bool)>,
     /// The awaited keys that have changed.
     ready: Vec<Vec<u8>>,
@@ -20,8 +20,7 @@ pub struct Watches {
 }
 
 impl Watches {
-    /// Starts to count the changes of a key, and returns the count so far. Each call needs one call of
-    /// [`Self::unwatch`].
+    /// Starts to count a key's changes, and returns the count so far. Each needs one [`Self::unwatch`].
     pub fn watch(&mut self, key: &[u8]) -> u64 {
         let (changes, watchers) = self.counts.entry(key.to_vec()).or_default();
         *watchers += 1;
@@ -61,7 +60,7 @@ impl Watches {
         !self.ready.is_empty() || self.is_swapped
     }
 
-    /// Returns true if databases were exchanged since the last call. Clients then wait for other stored names.
+    /// Returns true if databases were swapped since the last call. Clients then await other stored names.
     pub const fn take_swapped(&mut self) -> bool {
         std::mem::replace(&mut self.is_swapped, false)
     }

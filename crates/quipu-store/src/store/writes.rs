@@ -1,4 +1,4 @@
-//! The writes that all data types share: removing and expiring keys, and the fields of the store's own metadata.
+//! The writes that all data types share: removing and expiring keys, and the store's metadata.
 //!
 //! The short paths of `SET` and `INCR` are here too, because they change the keyspace without a [`Change`].
 
@@ -59,7 +59,7 @@ impl Store {
         }
     }
 
-    /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes these values at once.
+    /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes them at once.
     pub(crate) fn passed(&self, key: &[u8]) -> u64 {
         if self.format < TIMED || !self.keys.has_passed_expiries() {
             return 0;
@@ -141,12 +141,12 @@ impl Store {
         has_expiry
     }
 
-    /// Removes what has expired in at most `max` keys, and returns their number. All present members must have reached the
-    /// time `until`, and have all changes of `known_by_all` since then at the latest. So none can still prolong an expiry
-    /// that is among these changes. Other keys stay.
+    /// Removes what has expired in at most `max` keys, and returns their number. All present members must
+    /// have reached the time `until`, and have all changes of `known_by_all` since then at the latest. So
+    /// none can still prolong an expiry that is among these changes. Other keys stay.
     ///
-    /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can prolong what they
-    /// know, so older values and expiries stay as well.
+    /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can
+    /// prolong what they know, so older values and expiries stay as well.
     pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
         let until = until.min(self.now);
         let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
@@ -168,7 +168,7 @@ impl Store {
         due.len()
     }
 
-    /// Removes the hidden values of a key that were written since a time, and the expiries that hide nothing else.
+    /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.keys.object(key) else { return };
         // An absent site could bring the older units back, without the newer sales.
@@ -205,8 +205,8 @@ impl Store {
         Some(name)
     }
 
-    /// Replaces a string with one search for the key, if it is a written one without an expiry. Most keys are like that. Returns false
-    /// for any other content.
+    /// Replaces a string with one search for the key, if it is a written one without an expiry. Most keys are
+    /// like that. Returns false for any other content.
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
         let dot = Dot::new(self.me, self.last_number() + 1);
@@ -232,7 +232,7 @@ impl Store {
         self.notify(key);
     }
 
-    /// Adds to a counter that needs no object, and returns the sum. Returns `None` for any other content, and if the sum overflows.
+    /// Adds to a counter without an object, and returns the sum. `None` otherwise or on overflow.
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
@@ -244,7 +244,7 @@ impl Store {
         Some(sum)
     }
 
-    /// Prepares for an increment of a counter: folds the increments of earlier incarnations, if there are several parts.
+    /// Prepares an increment: folds the increments of earlier incarnations, if there are several parts.
     pub(crate) fn fold(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
@@ -298,7 +298,7 @@ impl Store {
         Ok(())
     }
 
-    /// Prepares the removal of a key's content, and returns the sums that the removal must name. Those in scores are removed at once.
+    /// Prepares a key's removal, and returns the sums that it must name. Those in scores go at once.
     pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_all_scores(key);
         self.keys.content(key).map_or_else(Vec::new, |content| self.sums().in_key(content))
@@ -325,8 +325,8 @@ impl Store {
         self.keys.content(at.key).map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
-    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `max` keys.
-    /// Returns true if expiries of the latest replay may remain. The host calls this regularly while nothing is replayed.
+    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most
+    /// `max` keys. True if the last replay's expiries may remain. The host repeats this between replays.
     pub fn release_expiries(&mut self, max: usize) -> bool {
         let members = self.keys.get(RESERVED, self.now).and_then(Content::part::<Fields>);
         let me = self.id().node;

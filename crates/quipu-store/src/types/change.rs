@@ -15,7 +15,7 @@ use crate::types::string::Digit;
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Change<'a> {
-    /// The sum of the author's increments is now `total`. It has grown by `by` since the author's previous increment.
+    /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
     Increment {
         #[serde(borrow)]
         at: Target<'a>,
@@ -24,8 +24,8 @@ pub(crate) enum Change<'a> {
     },
     /// The author drops its part of an HLL, which others have removed.
     DropOwn { key: &'a Bytes },
-    /// Writes a value in place of everything that the author had seen under the key or field. Unless `keeps_expiry` is
-    /// set, the key then has no expiry.
+    /// Writes a value in place of everything that the author had seen under the key or field. Unless
+    /// `keeps_expiry` is set, the key then has no expiry.
     Write {
         #[serde(borrow)]
         at: Target<'a>,
@@ -57,8 +57,8 @@ pub(crate) enum Change<'a> {
     Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's part of an HLL.
     Hll { key: &'a Bytes, registers: &'a Bytes },
-    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
-    /// all others.
+    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of
+    /// these increments, and had seen all others.
     Fold {
         #[serde(borrow)]
         at: Target<'a>,
@@ -72,8 +72,8 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         change: AnyChange<'a>,
     },
-    /// Writes a value that begins as an earlier one and then has these bytes from `from` on. It replaces everything that the
-    /// author had seen under the key, except the expiry. Format 5.
+    /// Writes a value that begins as an earlier one and then has these bytes from `from` on. It replaces
+    /// everything that the author had seen under the key, except the expiry. Format 5.
     Patch {
         key: &'a Bytes,
         base: Base,
@@ -86,13 +86,13 @@ pub(crate) enum Change<'a> {
     },
     /// Writes out the value that an earlier patch has made, for sites that could not apply it. Format 5.
     Value { key: &'a Bytes, of: (ReplicaId, u64), value: &'a Bytes },
-    /// Hides the values that were written before `until`, and replaces the expiries that the author had seen, except those
-    /// at the times in `keeps`. `since` is the time since which the author's expiries have kept the key alive. If that is not
-    /// before `until`, this is a mark: the author writes to a key after its expiry.
+    /// Hides the values that were written before `until`, and replaces the expiries that the author had seen,
+    /// except those at the times in `keeps`. `since` is since when the author's expiries have kept the key
+    /// alive. If that is not before `until`, this is a mark: the author writes to a key after its expiry.
     Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
-    /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
-    /// expiries that it had seen, except those at the times in `keeps`. An incarnation's values after its number in `marks`
-    /// stay. `increments` are the removed increments of other incarnations.
+    /// Removes the values that the author had seen and that were written from `from` on and before `until`,
+    /// and the expiries that it had seen, except those at the times in `keeps`. An incarnation's values after
+    /// its number in `marks` stay. `increments` are the removed increments of other incarnations.
     Free {
         key: &'a Bytes,
         from: u64,
@@ -106,21 +106,22 @@ pub(crate) enum Change<'a> {
     Flush,
     /// Names the site that decides about the keys with a prefix. Since format 5.
     Home { prefix: &'a Bytes, home: Home },
-    /// The result of a request that another incarnation has sent to the author, which is a home. An empty reply means that the
-    /// request never runs. The incarnation has the results of all its requests before the number `before`. Since format 5.
+    /// The result of a request that another incarnation has sent to the author, which is a home. An empty
+    /// reply means that the request never runs. The incarnation has the results of all its requests before
+    /// the number `before`. Since format 5.
     Result { incarnation: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
     /// Changes one bit of a string. Since format 5.
     Bit { key: &'a Bytes, at: u32, digit: Digit },
-    /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and each later one the next. Since
-    /// format 6.
+    /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and
+    /// each later one the next. Since format 6.
     Series { incarnation: ReplicaId, from: u64, token: u64 },
 }
 
 /// The site that decides about the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {
-    /// The number of moves of homes before, and this one. If two sites have moved a home at the same time, the higher epoch
-    /// counts.
+    /// The number of moves of homes before, and this one. If two sites have moved a home at the same time,
+    /// the higher epoch counts.
     pub epoch: u64,
     /// The name of the site, or an empty one if every site decides by itself.
     pub site: String,
@@ -144,8 +145,8 @@ pub(crate) enum Base {
 }
 
 impl Base {
-    /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the patch itself stands for
-    /// a value that nobody has.
+    /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the
+    /// patch itself stands for a value that nobody has.
     pub(crate) fn dot(self, author: Dot, history: &History) -> Option<Dot> {
         let (incarnation, number) = match self {
             Self::Empty => return None,
@@ -172,7 +173,7 @@ pub(crate) struct SeenSum<L = Incarnation> {
     pub(crate) total: Number,
 }
 
-/// The increments of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
+/// The increments of other incarnations that a change removes, with their fields if a whole hash goes.
 pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
 
 /// A removed sum and its field, with the index of its incarnation in this store.
@@ -181,7 +182,7 @@ pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 /// The string or a field, the last increment of another incarnation's sum, and the sum.
 pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
 
-/// Returns the removed increments of known incarnations in the order of fields. Those of the string itself come first.
+/// Returns the removed increments of known incarnations in the order of fields. The string's come first.
 pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
         let incarnation = history.find(sum.incarnation)?;

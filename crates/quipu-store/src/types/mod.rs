@@ -1,10 +1,10 @@
 //! The data types. Each has a directory with its state, its writes and its commands.
 //!
-//! The state is the content of one key, and lies below the keyspace. `writes.rs`, `commands.rs` and `commands/` use the store, and lie
-//! above it.
+//! The state is the content of one key, and lies below the keyspace. `writes.rs`, `commands.rs` and
+//! `commands/` use the store, and lie above it.
 //!
 //! - `string/`, `counter/`: scalars, which every key can have without further memory.
-//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`], and is one line in the list below.
+//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
@@ -95,12 +95,12 @@ fn put_texts<'a>(bytes: &mut Vec<u8>, texts: impl Iterator<Item = &'a [u8]>) {
     }
 }
 
-/// Returns true if the other store of a merge knows more changes of a dot's incarnation, and so has its newer state.
+/// Returns true if the other store of a merge knows more changes of a dot's incarnation, and so is newer.
 fn is_behind(dot: Dot, sides: &Sides) -> bool {
     sides.ours.of(dot.incarnation()) < sides.theirs.of(dot.incarnation())
 }
 
-/// Returns true if two runs of changes, each given by its first number and its last change, have a change in common.
+/// Returns true if two runs of changes, each given by its first number and its last change, overlap.
 fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> bool {
     last.incarnation() == other_last.incarnation()
         && other_first <= last.number()
@@ -116,7 +116,7 @@ fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result
 pub(crate) struct ApplyContext<'a> {
     pub(crate) author: &'a Author<'a>,
     pub(crate) history: &'a History,
-    /// The number of the author's latest mark. Its earlier increments belong to another sum, because the key had expired.
+    /// The author's latest mark. Its earlier increments are in another sum: the key had expired.
     pub(crate) mark: u64,
     /// The seed of new hash tables.
     pub(crate) seed: u64,
@@ -124,8 +124,8 @@ pub(crate) struct ApplyContext<'a> {
 
 /// The content of one data type under a key.
 ///
-/// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for every order.
-/// A store that was restored from a snapshot can apply a change for the second time. All later changes then follow, too.
+/// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for
+/// every order. A restored store can apply a change twice. All later changes then follow, too.
 pub(crate) trait Part: Container {
     /// A change of the content. Frames contain it, so existing forms never change their encoding.
     type Change<'a>: Serialize + Deserialize<'a>
@@ -137,8 +137,8 @@ pub(crate) trait Part: Container {
     where
         Self: Sized;
 
-    /// Applies a change while the content for which `is_old` is true is kept apart in `older`. Entries that do not change should
-    /// keep their cells. The default takes time in proportion to all content.
+    /// Applies a change while the content for which `is_old` is true is kept apart in `older`. Entries that
+    /// do not change should keep their cells. The default takes time in proportion to all content.
     fn apply_beside(
         &mut self,
         (older, is_old): Older<'_, Self>,
@@ -160,7 +160,7 @@ pub(crate) trait Part: Container {
         true
     }
 
-    /// Removes everything that the author had seen. `seen` has the increments of other incarnations among it, in the order of fields.
+    /// Removes what the author had seen. `seen` has others' increments among it, by field.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
     /// Returns true if something can be left when an author who had seen everything clears the part.
@@ -168,7 +168,7 @@ pub(crate) trait Part: Container {
         false
     }
 
-    /// Returns true if there are leftovers: content that others have removed, and that only `incarnation` can drop.
+    /// Returns true if there are leftovers: content removed by others, which only `incarnation` can drop.
     fn has_leftovers(&self, _incarnation: Incarnation) -> bool {
         false
     }
@@ -186,10 +186,10 @@ pub(crate) trait Part: Container {
         mark::STRING
     }
 
-    /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
+    /// Returns the estimated size in memory, from the names and values of at most `samples` entries.
     fn memory(&self, history: &History, samples: usize) -> usize;
 
-    /// Returns the content without anything that depends on the site: equal for sites that know the same changes.
+    /// Returns the content without site-specific data: equal for sites that know the same changes.
     #[cfg(test)]
     fn dump(&self, history: &History) -> String;
 }

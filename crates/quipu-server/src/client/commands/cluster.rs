@@ -33,7 +33,7 @@ pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> 
     })))
 }
 
-/// A server, with the ranges for which clients use it. One that is only a reserve has the id of another server instead.
+/// A server, with the ranges that it serves. A reserve has the id of another server instead.
 struct NodeEntry {
     node: Node,
     ranges: Vec<Range>,

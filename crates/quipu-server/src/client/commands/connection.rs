@@ -63,7 +63,7 @@ pub(super) fn quit(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result
     OK
 }
 
-/// Stops the server as SIGTERM does. The options have no effect, because everything acknowledged is in the WAL.
+/// Stops the server as SIGTERM does. The options have no effect: everything acknowledged is in the WAL.
 pub(super) fn shutdown(server: &mut Server, session: &mut Session, options: &[&[u8]]) -> Result {
     let is_known = |option: &&[u8]| ["nosave", "save", "now", "force"].iter().any(|known| is(option, known));
     match options {

@@ -35,8 +35,8 @@ pub(super) fn publish(server: &mut Server, _: &mut Session, range: u16, args: &[
     Ok(shard.publish(global, args[0], args[1]).into())
 }
 
-/// `QUIPU.RELAY channel message`: delivers a message that a client of another server of the cluster has published.
-/// With the option `DROPPED`, the message lists the channels on which that server has dropped some.
+/// `QUIPU.RELAY channel message`: delivers a message that another server has published. With the option
+/// `DROPPED`, the message lists the channels on which that server has dropped some.
 pub(super) fn relay(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     match args {
         [channel, payload] => Ok(server.global.broker.channels().publish(channel, payload).into()),

@@ -1,7 +1,7 @@
 //! `QUIPU.REPLAY`: the server's side of following a Redis and of importing its commands.
 //!
-//! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open. So no signal, crash or
-//! restart leaves keys that never expire.
+//! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open.
+//! So no signal, crash or restart leaves keys that never expire.
 
 use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key, translate};
 
@@ -19,8 +19,8 @@ const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
 
 /// `QUIPU.REPLAY BEGIN`, `QUIPU.REPLAY database command [argument ...]` and `QUIPU.REPLAY END`.
 ///
-/// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END` replies 1 if it must be
-/// called again.
+/// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END`
+/// replies 1 if it must be called again.
 pub(super) fn replay(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let database = text(args[0]).parse().ok();
     returning_to(server, session, range, |server, session| match (args, database) {
@@ -58,7 +58,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     Ok(has_more)
 }
 
-/// Runs a command in the shard of its keys. The keys of other servers are skipped: each server replays its own.
+/// Runs a command in the shard of its keys. Other servers' keys are skipped: each server replays its own.
 fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
     let Some(all) = server.global.config.range(0) else {
         return run(server, session, server.shards.first().range(), database, args);

@@ -1,4 +1,4 @@
-//! `SCRIPT` and `FUNCTION`. The libraries are in the store, and change at the home. The commands that run code are in the store, too.
+//! `SCRIPT` and `FUNCTION`. The store runs code and has the libraries, which change at the home.
 
 use quipu_store::{Output, Script, run_function_command};
 

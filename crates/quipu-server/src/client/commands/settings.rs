@@ -43,7 +43,7 @@ macro_rules! number {
     };
 }
 
-/// Returns a setting for the name of a file for TLS. The file is read after all settings of the command were changed.
+/// Returns a setting for a TLS file. The file is read after all settings of the command were changed.
 macro_rules! tls_file {
     ($name:literal, $field:ident) => {
         setting(
@@ -181,8 +181,8 @@ const SETTINGS: &[Setting] = &[
     }),
 ];
 
-/// Settings that tune Redis and have no effect here, with the defaults of Redis. Changed values are stored, because
-/// tools read them back.
+/// Settings that tune Redis and have no effect here, with the defaults of Redis. Changed values are stored,
+/// because tools read them back.
 const TUNING: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),

@@ -34,7 +34,7 @@ pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _:
     Ok(Response::array(lists.into_iter().flatten()))
 }
 
-/// Removes a site from the members, so that the WAL is no longer kept for it. Replies with the number of shards that had it.
+/// Removes a member, and stops keeping the WAL for it. Replies with the number of shards that had it.
 pub(super) fn forget(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
         shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
@@ -80,10 +80,10 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
     pairs.iter().map(|[high, low]| hex_byte(*high, *low)).collect()
 }
 
-/// Runs a planned move of a home that was refused with `error`, if only the WAL prevents it. Returns false for any other command.
+/// Runs a move of a home that only the WAL prevents, as `error` says. Returns false for any other command.
 ///
-/// The move is sent to the other sites without being logged. If this site crashes, its directory's mark makes it learn of the move
-/// before it decides again.
+/// The move is sent to the other sites without being logged. If this site crashes, its directory's mark makes
+/// it learn of the move before it decides again.
 #[cold]
 pub(crate) fn move_home_unlogged(
     server: &mut Server,

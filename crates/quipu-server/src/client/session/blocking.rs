@@ -87,7 +87,7 @@ impl Session {
         file
     }
 
-    /// Ends the request after its reply was written. If that exceeds the client's output limit, its elements are put back.
+    /// Ends the request after its reply was written. If that exceeds the output limit, elements are put back.
     fn end_request(&mut self, server: &mut Server) {
         let Some(HomeRequest { range, number, .. }) = self.request else { return };
         if !self.out.is_full()
@@ -104,7 +104,7 @@ impl Session {
         }
     }
 
-    /// Gives up a request whose client has gone, or waits no longer. Elements that the home has already taken for it are put back.
+    /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
     pub(super) fn abandon(&mut self, server: &mut Server) {
         let Some(HomeRequest { range, number, task }) = self.request.take() else { return };
         let Some(shard) = server.shards.get_mut(range) else { return };

@@ -25,7 +25,7 @@ impl Session {
         shard.site.place(database, command, &args[1..], self.reads_here || shard.site.only_reads())
     }
 
-    /// Returns the place of a command that must be forwarded. The commands of a transaction were forwarded together.
+    /// Returns the place of a command that must be forwarded. A transaction was forwarded as a whole.
     pub(super) fn remote_place(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Option<Place> {
         (!self.transaction.is_running())
             .then(|| self.place(shard, command, args))
@@ -143,7 +143,7 @@ impl Session {
     }
 }
 
-/// Returns the lists, sorted sets and streams in which a transaction both reads and removes. It hands out what it removes.
+/// Returns the collections in which a transaction both reads and removes. It hands out what it removes.
 fn taken_from(queue: &[Queued]) -> impl Iterator<Item = &[u8]> {
     let keys =
         |flag| queue.iter().filter(move |(command, _)| command.has(flag)).map(|(_, args)| &args[1][..]);

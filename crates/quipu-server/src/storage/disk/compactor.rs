@@ -17,7 +17,7 @@ use crate::tasks::lock;
 /// Interval at which the thread checks whether the WAL has grown.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maximum time for which the manifest lags behind the WAL. An update costs a sync, so it is rare while the WAL grows.
+/// Maximum lag of the manifest behind the WAL. An update costs a sync, so it is rare while the WAL grows.
 const MAX_MANIFEST_LAG: Duration = Duration::from_secs(10);
 
 /// Work for the thread. It is done in order.
@@ -33,7 +33,7 @@ pub(super) struct Compactor {
     keeper: Keeper<Directory>,
     state: Arc<DiskState>,
     wal_jobs: Sender<DiskJob>,
-    /// The time of the latest update of the manifest, and the position up to which the WAL was synced at the latest check.
+    /// The time of the manifest's last update, and the WAL's synced position at the latest check.
     updated: Instant,
     seen: u64,
     /// True if the latest update of the manifest failed, which was reported.
@@ -128,7 +128,7 @@ impl Compactor {
         }
     }
 
-    /// Runs work that syncs. A write to the WAL could wait for it, so the main thread does not write meanwhile.
+    /// Runs work that syncs. A WAL write could wait for it, so the main thread makes none meanwhile.
     fn while_busy<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         let result = work(&mut self.keeper);

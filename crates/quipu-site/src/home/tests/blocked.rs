@@ -1,4 +1,4 @@
-//! Blocked clients cost nothing while they wait, wake however their key gets an element, and lose none when a site stops.
+//! Blocked clients cost nothing, wake however their key gets an element, and lose none when a site stops.
 
 use super::*;
 use crate::testing::WORK;

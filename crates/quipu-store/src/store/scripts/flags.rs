@@ -6,7 +6,7 @@ use crate::protocol::ErrorReply;
 pub(crate) const FLAGS: [&str; 5] =
     ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
-/// The flags that a script or a function declares: a bit for each of the [`FLAGS`]. `None` for a script without `#!lua`.
+/// The flags of a script or function: a bit for each of [`FLAGS`]. `None` for a script without `#!lua`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScriptFlags(pub(crate) Option<u8>);
 

@@ -1,4 +1,4 @@
-//! The libraries of functions. Each is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it.
+//! Function libraries. Each is a field of the reserved key, so it is shared, and `FLUSHALL` leaves it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

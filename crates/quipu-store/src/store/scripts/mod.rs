@@ -1,6 +1,6 @@
 //! The scripts and functions that a store knows. The directory `script` runs them.
 //!
-//! - `cache.rs`: the texts for `EVALSHA`. `libraries.rs`: the libraries of functions. `flags.rs`: what both declare.
+//! - `cache.rs`: the texts for `EVALSHA`. `libraries.rs`: function libraries. `flags.rs`: what both declare.
 
 pub(crate) mod cache;
 mod flags;
@@ -73,7 +73,7 @@ impl Scripts {
         self.cache.size()
     }
 
-    /// Sets the host's limit for all memory. No script may add more than that, unless it is less than a script's own memory.
+    /// Sets the host's limit for all memory. A script may add that much, or its own limit if that is more.
     pub const fn limit(&mut self, max_memory: Option<usize>) {
         self.max_memory = max_memory;
     }
@@ -106,7 +106,7 @@ impl Scripts {
         self.max_memory
     }
 
-    /// Returns the flags of a script, or of the one with this hash. One that is unknown or invalid has none: it fails when it begins.
+    /// Returns the flags of a script, or of the one with this hash. An invalid one has none, and fails later.
     pub(super) fn flags_of(&self, script: &[u8]) -> ScriptFlags {
         ScriptFlags::of_script(self.text(script).unwrap_or(script)).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! An expiry that arrives after the times of older changes are forgotten, because its site did not count as a member.
+//! An expiry that arrives after the times of older changes are forgotten, because its site was no member.
 
 use super::*;
 

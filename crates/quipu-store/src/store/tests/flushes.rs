@@ -38,7 +38,7 @@ fn a_store_that_has_forgotten_too_much_keeps_its_content() {
     assert_eq!(tokyo.len(), 100);
 }
 
-/// The flush removes everything, and what its author had not seen is applied again. Each entry then needs a place of its own.
+/// The flush removes everything, and what it had not seen is applied again. Each entry needs its own cell.
 #[test]
 fn a_reader_of_a_stream_finds_all_entries_after_a_flush() {
     let [mut paris, mut tokyo] = pair();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.
+/// Returns true if the story can have removed a sum under a key. A merge then may not know how much.
 fn may_remove_a_sum(story: &[String], key: &str) -> bool {
     let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|word| line.contains(word));
     story.iter().filter(concerns).any(|line| !line.contains("INCR"))

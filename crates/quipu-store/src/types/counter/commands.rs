@@ -37,8 +37,8 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
     reply(out, sum)
 }
 
-/// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
-/// then accepted.
+/// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits.
+/// An increment that leads back is then accepted.
 pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorReply) -> Result<i64> {
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
@@ -80,7 +80,7 @@ pub(crate) fn sum(
     if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(ErrorReply::TOO_WIDE) }
 }
 
-/// Prepares an increment of a counter or a field, and returns the sum of this incarnation's increments with it.
+/// Prepares an increment of a counter or field, and returns this incarnation's new sum.
 pub(crate) fn total_after(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
     store.fold(at);
     let own = store.keys.content(at.key).and_then(|content| content.own_increments(&at, store.me()));

@@ -1,13 +1,15 @@
 //! The ids of increments that count once.
 //!
-//! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a known id does not count again.
-//! Two sites can count the same id before they hear from each other. All sites then exclude the same increments from the sum:
+//! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a
+//! known id does not count again. Two sites can count the same id before they hear from each other. All sites
+//! then exclude the same increments from the sum:
 //!
 //! - Of several increments with one id, only the first by the names of their incarnations counts.
-//! - If a removal has taken one of them, none of the others counts: the event was in the counter when that was removed.
+//! - If a removal has taken one of them, no other counts: the event was in the counter at its removal.
 //!
-//! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and every other site has
-//! seen them: nobody can then count them without knowing that. Forgetting does not change the sum, so each site does it by itself.
+//! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and
+//! every other site has seen them: nobody can then count them without knowing that. Forgetting does not
+//! change the sum, so each site does it by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -87,7 +89,7 @@ impl Ids {
         self.table.get(id)?.first().map(|increment| increment.by)
     }
 
-    /// Returns the sum of the excluded increments that are part of the counter. `sum_of` returns the sum that contains an increment.
+    /// Returns the sum of the counter's excluded increments. `sum_of` returns the sum with an increment.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
         self.totals.iter().fold(Number::ZERO, |all, (&incarnation, total)| {
             let own = self.excluded.range(Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING));
@@ -110,7 +112,7 @@ impl Ids {
         self.examined.0 > 0 || now.abs_diff(self.examined.1) >= time / 16
     }
 
-    /// Forgets the next ids for whose increments `is_over` is true. `sum_of` returns the sum that contains an increment.
+    /// Forgets the next ids whose increments satisfy `is_over`. `sum_of` returns the sum with an increment.
     pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let from = self.examined.0;
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
@@ -127,7 +129,7 @@ impl Ids {
         }
     }
 
-    /// Unites old excluded increments of one sum. Whoever removes one of them removes all. Drops those that are removed.
+    /// Unites old excluded increments of one sum. A removal takes all or none. Drops removed ones.
     fn unite_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
         for (dot, mut by) in std::mem::take(&mut self.excluded) {
@@ -168,12 +170,12 @@ impl Ids {
         self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
-    /// Returns the first increment at a cell by the names of the incarnations, which is the same at every site.
+    /// Returns the first increment at a cell by incarnation name, which is the same at every site.
     fn first_at(&self, cell: u32, history: &History) -> Option<Dot> {
         self.table.at(cell)?.1.iter().map(|increment| increment.dot).min_by_key(|dot| history.wire_id(*dot))
     }
 
-    /// Excludes the increments at a cell that do not count. `first` is the one that counts unless another one is removed.
+    /// Excludes the increments at a cell that do not count. `first` counts unless another one is removed.
     fn exclude(&mut self, cell: u32, first: Option<Dot>) {
         let Some((_, increments)) = self.table.at(cell) else { return };
         let (removed, there): (IdIncrements, IdIncrements) =
@@ -330,7 +332,7 @@ impl Container for Ids {
             }
         }
         self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
-        // Each store can have united old exclusions in its own way, so only one of them supplies those that both know.
+        // Each store can have united old exclusions differently, so only one supplies those that both know.
         let new = other.excluded.iter().filter(|(dot, _)| !sides.ours.has(**dot));
         for (dot, by) in self.excluded.iter().chain(new) {
             if !all.is_removed(*dot) {

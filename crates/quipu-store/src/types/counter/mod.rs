@@ -1,6 +1,6 @@
 //! Counters. The increments of all sites add up.
 //!
-//! A counter with a written value is a [string](super::string). Most have none, and need only a sum for each writer.
+//! A counter with a written value is a [string](super::string). Most need only sums by writer.
 //!
 //! - `partial_sum.rs`: that compact form. `ids.rs`: the ids of increments that count once.
 //! - `commands.rs`: `INCR` and its relatives. `commands/`: exactly-once counting, and windows.

@@ -13,12 +13,13 @@ pub(crate) struct PartialSum {
     pub(crate) total: i64,
 }
 
-/// The encoded form of a [`PartialSum`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
-/// 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do not fit. The general form of a counter holds them.
+/// The encoded form of a [`PartialSum`], or of the sum of several ended incarnations of a site: 17 bytes
+/// without alignment. Sums beyond 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do not
+/// fit. The general form of a counter holds them.
 #[derive(Clone, Copy)]
 pub(crate) struct PackedSum {
-    /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of several incarnations has
-    /// the first bit set.
+    /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of
+    /// several incarnations has the first bit set.
     high: std::num::NonZeroU8,
     low: u8,
     total: [u8; 5],
@@ -58,7 +59,7 @@ impl PackedSum {
         self.incarnation() >= FOLDED
     }
 
-    /// Returns the incarnation. That of a folded sum is no incarnation below [`INCARNATIONS`], because no further increment belongs to it.
+    /// Returns the incarnation. A folded sum has none below [`INCARNATIONS`]: it gets no further increments.
     #[inline]
     pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation::from_be_bytes([self.high.get() - 1, self.low])
@@ -84,7 +85,7 @@ impl PackedSum {
         PartialSum { first: wide(self.first), last: self.last(), total: self.total() }
     }
 
-    /// Sets the sum and the number of the last increment. Returns `None` and changes nothing if they do not fit.
+    /// Sets the sum and the number of the last increment. Returns `None`, unchanged, if they do not fit.
     #[inline]
     pub(crate) fn set(&mut self, number: u64, total: i64) -> Option<()> {
         (self.last, self.total) = (narrow(number)?, narrow_total(total)?);

@@ -1,4 +1,4 @@
-//! Hashes. Each field is a string or counter of its own, so concurrent changes of different fields do not conflict.
+//! Hashes. Each field is a string or counter of its own, so changes of different fields do not conflict.
 
 use std::borrow::Cow;
 

@@ -1,5 +1,5 @@
-//! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different fields do not
-//! conflict. `commands.rs` has `HSET` and its relatives.
+//! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different
+//! fields do not conflict. `commands.rs` has `HSET` and its relatives.
 
 pub(crate) mod commands;
 
@@ -18,7 +18,7 @@ use crate::collections::block::OVERHEAD;
 use crate::collections::{Cells, Either, Table};
 use crate::types::string::Visible;
 
-/// Maximum number of fields, and maximum length of a name or value, of a hash that Redis stores as a listpack.
+/// Maximum number of fields, and length of a name or value, of a hash that Redis stores as a listpack.
 const SMALL: (usize, usize) = (512, 64);
 
 /// The fields of a hash. A field without a value is kept while its increments are needed.

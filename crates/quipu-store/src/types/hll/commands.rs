@@ -30,7 +30,7 @@ fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     ranks.map(|ranks| Some(hll_of(&ranks))).ok_or(WRONG_TYPE)
 }
 
-/// Prepares a key for registers. An HLL that was copied as a string begins anew, with its registers and its expiry.
+/// Prepares a key for registers. An HLL that was copied as a string begins anew, with registers and expiry.
 fn open_hll(store: &mut Store, key: &[u8]) -> Result {
     if let Some(hll) = hll_in_string(store, key)? {
         let expiry = store.get(key).map_or(NEVER, Content::expiry);

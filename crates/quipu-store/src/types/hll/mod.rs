@@ -1,8 +1,8 @@
 //! `HyperLogLog` sketches (HLLs), which estimate the number of distinct elements.
 //!
-//! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
-//! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
-//! `commands.rs` has `PFADD` and its relatives.
+//! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not
+//! seen all of a share removes nothing of it. Only its own incarnation can drop a removed share, because that
+//! incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
 
 pub(crate) mod commands;
 
@@ -70,7 +70,7 @@ impl HllShare {
 }
 
 impl HllShares {
-    /// Adds registers to the share of the change's incarnation. If that has nothing after `mark`, a new share begins.
+    /// Adds registers to the author's share. If that has nothing after `mark`, a new share begins.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self.0.iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
         match own.max_by_key(|share| share.last) {

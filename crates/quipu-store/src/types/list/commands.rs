@@ -142,7 +142,7 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     llen(store, args, out)
 }
 
-/// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
+/// `LREM key count element`: removes the first elements with a value, the last if negative, or all.
 pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, count, value] = *args else { return Err(ErrorReply::SYNTAX) };
     let count = integer(count)?;
@@ -162,7 +162,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     Ok(())
 }
 
-/// Returns the ranges of positions that cover some elements, given with their indexes. Neighbours are in one range.
+/// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
 fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)> {
     let mut ranges: Vec<(Position, Option<Position>)> = Vec::new();
     let mut next = 0;
@@ -231,7 +231,7 @@ pub(crate) fn lmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, NullArray)
 }
 
-/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
+/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of a value.
 pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut rank = 1;
     let mut count = None;

@@ -48,7 +48,7 @@ pub(crate) enum ListChange<'a> {
 
 /// Reading.
 impl List {
-    /// Returns the elements with a value among the first `max`, each with its index. With `is_back`, begins with the last one.
+    /// Returns the elements with a value among the first `max`, each with its index. `is_back` reverses it.
     pub(crate) fn search<'a>(
         &'a self,
         value: &'a [u8],

@@ -1,6 +1,6 @@
 //! Positions of the elements in a list.
 //!
-//! A position never changes and is never used twice, so sites can name an element by it. An index differs between sites.
+//! A position is stable and unique, so sites can name an element by it. An index differs between sites.
 
 use std::cmp::Ordering;
 
@@ -28,7 +28,7 @@ const ROOM: i64 = 1 << 32;
 /// One step of a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Step {
-    /// The author's clock in milliseconds, or a later time if the end of the list has one. Negative at the head.
+    /// The author's clock in ms, or a later time if the end of the list has one. Negative at the head.
     pub(crate) time: i64,
     /// The [mark](mark_of) of the author.
     pub(crate) author: u32,
@@ -45,7 +45,7 @@ pub(crate) struct Position {
     pub(crate) more: Vec<Step>,
 }
 
-/// Returns a number that distinguishes the authors of steps with the same time and number. It is the same at every site.
+/// Returns a number that separates the authors of steps with the same time and number. All sites agree.
 pub(crate) fn mark_of(author: ReplicaId) -> u32 {
     let bytes = author.node.as_str().bytes().chain(author.incarnation.to_le_bytes());
     // FNV-1a
@@ -142,7 +142,7 @@ fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (In
 }
 
 impl Position {
-    /// Returns a position between two neighbours: beside the left one if there is room, and otherwise as its extension.
+    /// Returns a position between two neighbours: beside the left one if there is room, or else extending it.
     pub(crate) fn between(left: &Self, right: &Self, author: u32, number: i64) -> Self {
         let mut path = left.path();
         let other = right.path();

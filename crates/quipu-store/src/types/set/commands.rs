@@ -14,7 +14,7 @@ use crate::protocol::{
 use crate::store::{Portable, Store};
 use crate::types::{Change, distinct};
 
-/// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
+/// The factor by which a set must be smaller for a difference to collect its members instead of searching.
 pub(crate) const SMALLER: usize = 8;
 
 /// Returns the members of a set, in no particular order.
@@ -203,8 +203,8 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     reply(out, common(store, keys)?.take(unlimited(limit)).count())
 }
 
-/// Adds members to a set. Adding known ones again protects them from concurrent removals, and is no change for
-/// clients that watch the key.
+/// Adds members to a set. Adding known ones again protects them from concurrent removals, and is no change
+/// for clients that watch the key.
 pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));

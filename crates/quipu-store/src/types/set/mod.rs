@@ -1,5 +1,5 @@
-//! The members of a set. A removal affects only the additions that its author had seen, so a concurrent addition wins.
-//! `commands.rs` has `SADD` and its relatives.
+//! The members of a set. A removal affects only the additions that its author had seen, so a concurrent
+//! addition wins. `commands.rs` has `SADD` and its relatives.
 
 pub(crate) mod commands;
 
@@ -51,7 +51,7 @@ pub(crate) struct Member<'a> {
     additions: Additions,
 }
 
-/// The additions of a member in a [block](Block). Form 0 is one addition of the origin's incarnation, and form 1 a list.
+/// A member's additions in a [block](Block). Form 0 is one by the origin's incarnation, form 1 a list.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
         Origin { dot: self.first().copied().unwrap_or(Dot::MIN), time: 0 }

@@ -9,8 +9,8 @@ use crate::types::counter::commands::once::count_once;
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
 
-/// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a null. A host then asks the other
-/// sites.
+/// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a
+/// null. A host then asks the other sites.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else { return Err(ErrorReply::MISUSE) };
     let stock = stock_at(store, key)?;
@@ -59,7 +59,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     Ok(())
 }
 
-/// Sells units, unless the id is known. Returns the number of units that were sold now, or `None` if this site has too few.
+/// Sells units, unless the id is known. Returns the number sold now, or `None` if this site has too few.
 fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<Option<i64>> {
     let sold = [key, b":sold"].concat();
     let id = match options {

@@ -1,15 +1,16 @@
 //! Stocks that several sites sell from without ever selling a unit twice.
 //!
-//! A stock is a hash. Each field is the share of one data directory, such as `paris:8f3a12bc01234567`, and counts the units
-//! that may be sold there. Only the site that runs with the directory takes from its share. Others can add to it, so a site never knows too much of its
-//! own share, and the sum of all shares is what is left.
+//! A stock is a hash. Each field is the share of one data directory, such as `paris:8f3a12bc01234567`, and
+//! counts the units that may be sold there. Only the site that runs with the directory takes from its share.
+//! Others can add to it, so a site never knows too much of its own share, and the sum of all shares is what
+//! is left.
 //!
-//! A share belongs to a directory and not to a name: a copied directory has the same name, and must not sell the same units.
+//! A share belongs to a directory and not a name: a copy has the same name, and must not sell the same units.
 //!
-//! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it. Since format 6, each unit
-//! therefore belongs to a *generation*. The first `ADD` writes its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of
-//! its shares end with that. Whatever removes a unit also removes the marker, which is never written again. Shares without their marker
-//! cannot be sold.
+//! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it.
+//! Since format 6, each unit therefore belongs to a *generation*. The first `ADD` writes its marker, a field
+//! such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that. Whatever removes a unit
+//! also removes the marker, which is never written again. Shares without their marker cannot be sold.
 //!
 //! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
 
@@ -20,7 +21,7 @@ use std::collections::BTreeMap;
 
 use super::hash::Fields;
 
-/// Number of hexadecimal digits of the time at which a generation began, and of the random number that follows it.
+/// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
 
 /// The data directories from whose shares sites sell.
@@ -41,7 +42,7 @@ pub struct Stock {
     pub here: i64,
     /// The shares of the other members.
     pub others: BTreeMap<String, i64>,
-    /// The units that nobody can sell: those of copied directories and forgotten sites, and those added to a stock that was removed.
+    /// Unsellable units: those of copied directories and forgotten sites, and those added to a removed stock.
     pub lost: i64,
 }
 
@@ -79,8 +80,9 @@ impl Directories {
         Self { own: vec![number], ..Self::default() }
     }
 
-    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know every sale from the shares of
-    /// these directories, and no other site may use them. Without this call, each incarnation has a new directory.
+    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know
+    /// every sale from the shares of these directories, and no other site may use them. Without this call,
+    /// each incarnation has a new directory.
     pub fn set_own(&mut self, numbers: Vec<u64>) {
         self.own = numbers;
     }
@@ -95,8 +97,8 @@ impl Directories {
         self.others.insert(site.to_owned(), number);
     }
 
-    /// Returns true if units were sold or given away since the last call. The WAL must be synced before others learn of it, because
-    /// after a power cut the site would sell them again.
+    /// Returns true if units were sold or given away since the last call. The WAL must be synced before
+    /// others learn of it, because after a power cut the site would sell them again.
     pub const fn take_traded(&mut self) -> bool {
         std::mem::replace(&mut self.has_traded, false)
     }
@@ -115,7 +117,7 @@ impl Directories {
         self.has_traded = true;
     }
 
-    /// Returns the site that runs with a directory, if that is known. `site` is the one that ran with it when its share was made.
+    /// Returns the site that runs with a directory, if known. `site` ran with it when its share was made.
     fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
         owner.map(|(site, _)| &**site).or_else(|| (!self.others.contains_key(site)).then_some(site))
@@ -128,8 +130,8 @@ impl Stock {
         self.others.values().fold(self.here, |sum, share| sum.saturating_add(*share))
     }
 
-    /// Returns the reason for which a buyer is refused, if the sites for which `is_reachable` is true have too little. Sites that
-    /// cannot be reached may have more than is known.
+    /// Returns the reason for which a buyer is refused, if the sites for which `is_reachable` is true have
+    /// too little. Sites that cannot be reached may have more than is known.
     pub fn refusal(&self, wanted: i64, is_reachable: impl Fn(&str) -> bool) -> Option<String> {
         let (near, away): (Vec<_>, Vec<_>) = self.others.iter().partition(|(site, _)| is_reachable(site));
         let left = near.iter().fold(self.here, |sum, (_, share)| sum.saturating_add(**share));

@@ -11,8 +11,8 @@ use crate::protocol::{ErrorReply, Result};
 use crate::store::Store;
 use crate::types::hash::commands::{increment_field, pairs};
 
-/// Longest time for which a site waits until its clock has reached the beginning of a generation, in milliseconds. A later beginning
-/// is from a clock that was wrong.
+/// Longest time for which a site waits until its clock has reached the beginning of a generation, in
+/// milliseconds. A later beginning is from a clock that was wrong.
 const MAX_WAIT: u64 = 20_000;
 
 /// Returns a stock. Without the key there is nothing left.
@@ -62,7 +62,7 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     increment_field(store, name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
 }
 
-/// Takes units from this site's shares, and returns how many are of each generation. Takes none if it has too few for now.
+/// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
 pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
     let own = shares_for(store, name, count)?;
     store.refresh(name);
@@ -79,8 +79,8 @@ pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Opti
     Some(all)
 }
 
-/// Moves units from this site's share to that of another site. Returns false if the other site is not linked, or this one has too
-/// few for now.
+/// Moves units from this site's share to that of another site. Returns false if the other site is not linked,
+/// or this one has too few for now.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else { return false };
     let Some(taken) = take_stock(store, name, count) else { return false };
@@ -95,7 +95,7 @@ pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
     store.directories.of_site(site).filter(|_| store.is_present(site))
 }
 
-/// Refuses another name for a stock of which others have units. They could be selling these under the old name.
+/// Refuses another name for a stock of which others have units. They could sell these under the old name.
 pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     let Ok(shares) = shares(store, name) else { return Ok(()) };
     // Any other hash can have fields that look like shares without a generation.
@@ -111,7 +111,7 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     }
 }
 
-/// Gives a stock that was just copied to a key a generation of its own. The old markers could bring back what was removed.
+/// Gives a copied stock its own generation. The old markers could bring back what was removed.
 pub(crate) fn renew_stock(store: &mut Store, name: &[u8]) {
     let Some(shares) = shares(store, name).ok().filter(|shares| !shares.generations.is_empty()) else {
         return;
@@ -172,8 +172,8 @@ fn begin_generation(store: &mut Store, name: &[u8]) -> String {
     marker
 }
 
-/// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an earlier stock could
-/// remove a sale, and leave the marker and the units.
+/// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an
+/// earlier stock could remove a sale, and leave the marker and the units.
 fn has_reached(store: &Store, generation: &str) -> bool {
     beginning_of(generation).is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
 }

@@ -1,7 +1,7 @@
 //! The entries of a stream by the incarnations that added them.
 //!
-//! The place of a [group](super::groups) is a number for each incarnation. These summaries answer questions about a place without a walk
-//! over the entries. They follow from the entries, and are never stored or sent.
+//! The place of a [group](super::groups) is a number for each incarnation. These summaries answer questions
+//! about a place without a walk over the entries. They follow from the entries, and are never stored or sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -14,7 +14,7 @@ use crate::causal::{Dot, Incarnation};
 use crate::collections::Sequence;
 use crate::collections::chunk::{Element, Write};
 
-/// Maximum number of entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
+/// Maximum number of entries walked to find a group's lag. A stream whose groups keep up needs no index.
 const MAX_WALKED: usize = 64;
 
 /// The incarnations that have added entries.
@@ -119,7 +119,8 @@ impl LagIndex {
 }
 
 impl Stream {
-    /// Returns, for each incarnation with an entry after an id, a number before the first one and not before any other of its entries.
+    /// Returns, for each incarnation with an entry after an id, a number before the first one and not before
+    /// any other of its entries.
     pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
         let place = self.arrival_of(id);
         let late = self.late.seek(|late| late.position() <= place).next().map(|late| late.position().number);
@@ -156,7 +157,7 @@ impl Stream {
         });
         let shared =
             index.shared.iter().filter_map(|id| self.entries.at(id)).filter(|entry| !group.has(entry));
-        // A group whose place was set beyond the end leaves out the entries that came before this place afterwards.
+        // A group whose place was set beyond the end skips later entries that came before this place.
         let skipped = self.entries.elements(0).take_while(|entry| entry.compare(&group.first).is_le());
         let skipped =
             skipped.filter(|entry| !index.shared.contains(&entry.position()) && !group.has_dot(entry));

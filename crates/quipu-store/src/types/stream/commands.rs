@@ -151,10 +151,10 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     Ok(surplus)
 }
 
-/// `XADD key [NOMKSTREAM] [LATE] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id name value [name value ...]`.
+/// `XADD key [NOMKSTREAM] [LATE] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id (name value)...`.
 ///
-/// With `LATE`, the entry can be older than the last one, and gets the next free id. A site that follows a Redis needs this, because
-/// clients may have added newer entries here.
+/// With `LATE`, the entry can be older than the last one, and gets the next free id. A site that follows a
+/// Redis needs this, because clients may have added newer entries here.
 pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let XaddOptions { trim, only_known, is_late, rest } = XaddOptions::parse(&args[1..], true)?;

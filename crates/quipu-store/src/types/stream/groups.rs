@@ -1,7 +1,7 @@
 //! The consumer groups of a stream.
 //!
-//! The place of a group is a number for each incarnation: that of its last delivered entry. It is the same at every site, so a new home
-//! continues without a gap, although entries arrived there in another order.
+//! The place of a group is a number for each incarnation: that of its last delivered entry. It is the same at
+//! every site, so a new home continues without a gap, although entries arrived there in another order.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,13 @@ use crate::collections::Container;
 use crate::collections::chunk::Element;
 use crate::ordered;
 
-/// Entries by which the place of a group advances with a delivery of another site at most, besides the delivered ones.
+/// Most entries that a group's place advances with another site's delivery, besides those delivered.
 const STEPS: usize = 16;
 
 #[derive(Clone)]
 pub(crate) struct Group {
     pub(crate) name: Vec<u8>,
-    /// The time at which the group was made. If two sites concurrently made groups with one name, readers see the later one.
+    /// The group's creation time. If two sites concurrently made the group, readers see the later one.
     pub(crate) birth: u64,
     /// The change that made it.
     pub(super) dot: Dot,
@@ -59,8 +59,8 @@ pub(super) struct Groups {
 /// A change of a group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum GroupChange<'a> {
-    /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if `is_new`, except that for
-    /// some incarnations the progress has the number. Entries up to the id `first` are left out.
+    /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if
+    /// `is_new`, but for some incarnations the progress has the number. Ids up to `first` are skipped.
     Begin { is_new: bool, first: Id, progress: GroupProgress },
     /// Removes the group.
     End,
@@ -307,7 +307,7 @@ impl Stream {
         if group.first == Id::MIN { delivered } else { delivered.max(skipped) }
     }
 
-    /// Returns the place up to which everything is delivered to a group. At most `steps` entries are searched.
+    /// Returns the place up to which everything is delivered to a group. Searches `steps` at most.
     fn place_of(&self, group: &Group, steps: usize) -> Arrival {
         let start = self.start_of(group);
         let delivered = self.elements_after(start).take(steps).take_while(|(_, entry)| group.has(entry));
@@ -315,8 +315,8 @@ impl Stream {
     }
 }
 
-/// The numbers of entries that a group has read and that it lacks, as Redis 7 counts them. They are only known while no entry was
-/// removed beyond the group's place.
+/// The numbers of entries that a group has read and that it lacks, as Redis 7 counts them. They are only
+/// known while no entry was removed beyond the group's place.
 impl Stream {
     /// Returns the lowest id.
     pub(crate) fn first_id(&self) -> Option<Id> {
@@ -360,7 +360,7 @@ impl Stream {
         read
     }
 
-    /// Returns the numbers of entries that a group has read and that it has not read yet, as far as they are known.
+    /// Returns the numbers of entries that a group has read and not read, as far as they are known.
     pub(crate) fn reading(&self, group: &Group) -> [Option<u64>; 2] {
         if !self.late.is_empty() {
             // The ids do not say what was read.
@@ -415,7 +415,7 @@ impl Stream {
                     group.take(consumer, *time, entries, author);
                     is_moved = progress.as_ref().is_some_and(|progress| group.advance(progress, history));
                 });
-                // This site numbers its own change before applying it. It has just walked the same entries to deliver them.
+                // This site numbers its change before applying it. It has just walked these entries.
                 let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own { usize::MAX } else { entries.len() + STEPS };
                 if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {

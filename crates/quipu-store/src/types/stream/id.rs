@@ -1,7 +1,7 @@
 //! Ids of the entries in a stream, and the order in which late entries arrived.
 //!
-//! An id is a time and a count. If a cluster has several sites, the last 16 bits of the count are those of the site, so two
-//! sites never choose the same id.
+//! An id is a time and a count. If a cluster has several sites, the last 16 bits of the count are those of
+//! the site, so two sites never choose the same id.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -53,8 +53,8 @@ impl Id {
         }
     }
 
-    /// Returns the id of a new entry at a time, if this one is the latest of the stream. `mark` is that of the site, or 0 if there
-    /// are no others. Returns `None` if the time is over or has no further count.
+    /// Returns the id of a new entry at a time, if this one is the latest of the stream. `mark` is that of
+    /// the site, or 0 if there are no others. Returns `None` if the time is over or has no further count.
     pub(crate) fn new_at(self, ms: u64, mark: u64) -> Option<Self> {
         let count = match ms.cmp(&self.ms) {
             Ordering::Greater => mark,
@@ -96,7 +96,7 @@ impl From<Added> for Id {
     }
 }
 
-/// The entries before the next one: the last id, the last entries of two incarnations, and the last late arrival.
+/// The entries before the next one: the last id, two incarnations' last ones, and the last late arrival.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Before {
     id: Id,

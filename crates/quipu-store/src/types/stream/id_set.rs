@@ -1,4 +1,4 @@
-//! An ordered set of ids for the indexes of a stream. An id takes one to five bytes. It is never stored or sent.
+//! An ordered set of ids for a stream's indexes. An id takes 1 to 5 bytes. It is never stored or sent.
 
 use std::cmp::Ordering;
 

@@ -1,8 +1,8 @@
 //! The entries of a stream by [id].
 //!
-//! Readers go by the order of arrival, not by id: an entry of another site can be *late*, which means older than the newest one
-//! here. A late entry comes after all that had arrived before it. The order is that of the site's WAL, so it is the same after a
-//! restart.
+//! Readers go by the order of arrival, not by id: an entry of another site can be *late*, which means older
+//! than the newest one here. A late entry comes after all that had arrived before it. The order is that of
+//! the site's WAL, so it is the same after a restart.
 //!
 //! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
 //!
@@ -39,7 +39,7 @@ use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
 
-/// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
+/// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis by default.
 pub(crate) const STREAM_NODE: usize = 100;
 
 #[derive(Clone, Default)]
@@ -52,8 +52,8 @@ pub(crate) struct Stream {
     top: Id,
     /// The number of the latest arrival.
     arrived: u64,
-    /// The changes that have set the last id. A new one replaces those that its author had seen. They remain when all entries are
-    /// removed, so an empty stream exists as in Redis.
+    /// The changes that have set the last id. A new one replaces those that its author had seen. They remain
+    /// when all entries are removed, so an empty stream exists as in Redis.
     lasts: SmallVec<[(Dot, Id); 1]>,
     /// The number of entries that were ever added, as far as this site knows.
     added: u64,
@@ -170,7 +170,7 @@ impl Stream {
         let mut late = late.peekable();
         let mut top = place.top;
         std::iter::from_fn(move || {
-            // The search for the next punctual entry can skip many late ones, so it is put off while possible.
+            // The search for the next punctual entry can skip many late ones, so it is deferred.
             let is_late = late.peek().is_some_and(|(late, _)| {
                 late.top <= top || punctual.peek().is_none_or(|(next, _)| late < next)
             });
@@ -180,7 +180,7 @@ impl Stream {
         })
     }
 
-    /// Returns an entry of a chunk. If two sites concurrently added entries with the same id, it has the contents of both.
+    /// Returns an entry of a chunk. Concurrent entries with the same id become one with both contents.
     fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> StreamEntry<'a> {
         let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
             entry.values().map(|(_, content)| self.names.unpack(content)).collect();

@@ -1,7 +1,7 @@
 //! The pending entries of a consumer group, by id and by consumer.
 //!
-//! A pending entry is put by a delivery or a claim, and cut by its acknowledgement. An entry that somebody claims while another site
-//! acknowledges it stays pending.
+//! A pending entry is put by a delivery or a claim, and cut by its acknowledgement. An entry that somebody
+//! claims while another site acknowledges it stays pending.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@ use super::{Stream, StreamEntry};
 use crate::collections::Container;
 
 pub(crate) struct PortableStream<'a> {
-    /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.
+    /// The entries in order of arrival, which keeps the places of the groups: names and values by turns.
     pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
     pub(super) last: Id,
     pub(super) added: u64,
@@ -70,8 +70,8 @@ impl Stream {
         dump
     }
 
-    /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is then set back, so that
-    /// nothing is lost and some entries are delivered again.
+    /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is
+    /// then set back, so that nothing is lost and some entries are delivered again.
     fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
         // Without late entries, the first one has the lowest id.
         let undelivered = self.undelivered(group).take(if self.late.is_empty() { 1 } else { usize::MAX });

@@ -1,4 +1,4 @@
-//! Streams as [containers](Container): their division at an expiry, their encoding in snapshots, which never changes, and their merge.
+//! Streams as [containers](Container): splitting at an expiry, the stable snapshot encoding, and merging.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

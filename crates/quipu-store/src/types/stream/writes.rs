@@ -23,7 +23,7 @@ pub(crate) fn cut_entries(store: &mut Store, key: &[u8], ranges: Vec<(Id, Option
     change_stream(store, key, StreamChange::Cut(ranges));
 }
 
-/// Sets the last id of a stream, which may be new, and optionally the number of added entries and the highest removed id.
+/// Sets the last id of a stream, maybe new, and optionally the count of entries and top removed id.
 pub(crate) fn set_last_id(store: &mut Store, key: &[u8], id: Id, added: Option<u64>, removed: Option<Id>) {
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }

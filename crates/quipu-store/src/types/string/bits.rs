@@ -1,8 +1,9 @@
 //! The bits of a string that `SETBIT` has changed. They lie on top of the written value.
 //!
-//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change different bits of a string, and
-//! of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this site has a change of every other one that had seen it.
-//! Nobody can then remove anything else without the addition, and the bit is all that is stored.
+//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change
+//! different bits of a string, and of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this
+//! site has a change of every other one that had seen it. Nobody can then remove anything else without the
+//! addition, and the bit is all that is stored.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -64,7 +65,7 @@ impl Bits {
         }
     }
 
-    /// Returns true if the author had seen all old changes. Otherwise its change is older than them, and a snapshot already had it.
+    /// Returns true if the author had seen all old changes. Otherwise a snapshot already had its change.
     fn is_old_seen(&self, author: &Author<'_>) -> bool {
         self.marks.iter().all(|mark| is_seen(author, *mark))
     }
@@ -277,7 +278,7 @@ impl Scalar {
         }
     }
 
-    /// Returns the bit at a position and the length of the string in bytes, if there are changed bits and no sum.
+    /// Returns the bit at a position and the string's byte length, if there are changed bits and no sum.
     pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
         let bits = self.bits().filter(|_| !self.has_sums())?;
         let write = self.latest(history);

@@ -19,7 +19,7 @@ use crate::store::Store;
 use crate::types::HllShares;
 use crate::types::counter::partial_sum::PackedSum;
 
-/// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
+/// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
         Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => Ok(Some(Cow::Owned(hll.to_bytes()))),
@@ -27,7 +27,7 @@ fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]
     }
 }
 
-/// Returns a string or a `HyperLogLog`, for readers of its length or of a range. A missing key has an empty string.
+/// Returns a string or a `HyperLogLog`, for readers of its length or of a range. A missing key is empty.
 fn text_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
     match string_text(store, key) {
         Ok(text) => Ok(text.unwrap_or_default()),
@@ -243,7 +243,7 @@ pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     reply(out, text.get(if is_reversed { 0..0 } else { string_range(text.len(), start, end) }))
 }
 
-/// Returns the indexes from `start` to `end`, both included. Negative ones count from the end, and stop at the first index.
+/// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, down to 0.
 fn string_range(len: usize, start: i64, end: i64) -> Range<usize> {
     index_range(len, start, end.max(-i64::try_from(len).unwrap_or(i64::MAX)))
 }

@@ -90,9 +90,9 @@ impl Scalar {
 }
 
 impl Increments {
-    /// Returns what remains of a sum after the removals of a store that knows at most as many of its increments.
+    /// Returns a sum's rest after the removals of a store that knows no more of its increments.
     ///
-    /// That store keeps no trace of a sum that it has removed entirely. If the sum has grown meanwhile, all of it therefore stays.
+    /// That store keeps no trace of a fully removed sum. If that has grown meanwhile, all of it stays.
     fn merged(&self, other: &Scalar, known: &Known) -> Option<Self> {
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {

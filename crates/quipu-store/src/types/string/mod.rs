@@ -1,30 +1,33 @@
 //! The content of a string key or a hash field: a written value, and increments of a counter on top of it.
 //!
-//! `SET` writes and `INCRBY` increments. A write replaces everything that its author had seen, including increments. Concurrent
-//! writes are kept until a later write has seen them, and readers see the latest by clock. The increments of all sites add
-//! up, on top of the written value if that is a number:
+//! `SET` writes and `INCRBY` increments. A write replaces everything that its author had seen, including
+//! increments. Concurrent writes are kept until a later write has seen them, and readers see the latest by
+//! clock. The increments of all sites add up, on top of the written value if that is a number:
 //!
 //! ```text
 //! value 10          SET 100 here, INCRBY 5 there        105 everywhere
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A clearing command removes a
-//! prefix of each entry, which is everything that its author had seen, and records the sum of the prefix. Of two
-//! concurrent prefixes the longer one counts, so nothing is subtracted twice. An entry that is removed entirely is
-//! dropped. If a concurrent increment arrives later, its amount tells which part of the sum was removed.
+//! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A
+//! clearing command removes a prefix of each entry, which is everything that its author had seen, and records
+//! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
+//! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount tells
+//! which part of the sum was removed.
 //!
-//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of its earlier incarnations into
-//! one sum, once all members have them. A clearing command removes the sum if its author had seen the latest of these
-//! increments, because that one had seen all others. Otherwise the sum stays, even if the author had seen some of the increments.
-//! That can only happen to sites which were no members, or had lost data.
+//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of
+//! its earlier incarnations into one sum, once all members have them. A clearing command removes the sum if
+//! its author had seen the latest of these increments, because that one had seen all others. Otherwise the
+//! sum stays, even if the author had seen some of the increments. That can only happen to sites which were no
+//! members, or had lost data.
 //!
-//! *Patches.* `APPEND` and `SETRANGE` write a new value as well, but their frames have only the difference to the one that
-//! the author had read. A concurrent write may have replaced that one here. The new value is then *missing*, and readers
-//! see the previous one, until a site that has the new one writes it out. Nothing is kept for patches that may still come:
-//! a site that returns after a long time could patch any value that it passes on its way to the newest.
+//! *Patches.* `APPEND` and `SETRANGE` write a new value as well, but their frames have only the difference to
+//! the one that the author had read. A concurrent write may have replaced that one here. The new value is
+//! then *missing*, and readers see the previous one, until a site that has the new one writes it out. Nothing
+//! is kept for patches that may still come: a site that returns after a long time could patch any value that
+//! it passes on its way to the newest.
 //!
-//! - `value.rs`: written values. `bits.rs`: the bits that `SETBIT` has changed. `score.rs`: a scalar as the score of a member.
+//! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
@@ -50,7 +53,7 @@ pub(crate) use bits::{Bits, Digit, Text, mark};
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
-/// Approximate size of a write without its value, or of one incarnation's increments, in a snapshot of the store, in bytes.
+/// Approximate bytes of a write without its value, or of one incarnation's increments, in a snapshot.
 const PART: usize = 32;
 
 /// A written value, or the increments of a counter, or both.
@@ -117,8 +120,8 @@ impl Increments {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the incarnation's next increment, with this sum and amount, does not add to the entry. A key that has expired
-    /// begins anew, and the older increments can still be there for other sites.
+    /// Returns true if the incarnation's next increment, with this sum and amount, does not add to the entry.
+    /// A key that has expired begins anew, and the older increments can still be there for other sites.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
@@ -140,7 +143,7 @@ impl Scalar {
         Self { write: None, more: Some(Box::new(more)) }
     }
 
-    /// Returns the compact form of a counter. Returns `None` if there is anything else, such as a removed prefix.
+    /// Returns the compact form of a counter. Returns `None` if there is more, such as a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let more = self.more.as_deref().filter(|more| self.write.is_none() && more.bits.is_none());
         let More { writes, increments, folded, .. } = more?;
@@ -188,8 +191,8 @@ impl Scalar {
         self.insert(ScalarWrite { dot: author.dot, at, value: Value::Whole(value.into()) });
     }
 
-    /// Replaces everything that the author had seen with a patched value: that of the write `base`, or an empty one, with `bytes` from
-    /// `from` on.
+    /// Replaces everything that the author had seen with a patched value: that of the write `base`, or an
+    /// empty one, with `bytes` from `from` on.
     pub(crate) fn patch(
         &mut self,
         author: &Author<'_>,
@@ -262,7 +265,7 @@ impl Scalar {
         }
     }
 
-    /// Removes everything that the author had seen. `seen` lists the increments of other incarnations among it.
+    /// Removes all that the author had seen. `seen` lists the increments of other incarnations among it.
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         self.write.take_if(|write| is_seen(author, write.dot));
         let Some(more) = &mut self.more else { return };
@@ -282,7 +285,7 @@ impl Scalar {
         self.drop_replaced();
     }
 
-    /// Replaces increments of the author's site by their sum, unless they were removed meanwhile. `last` is the latest of them.
+    /// Replaces increments of the author's site by their sum, unless they were removed. `last` is the latest.
     pub(crate) fn fold(
         &mut self,
         author: &Author<'_>,
@@ -309,8 +312,8 @@ impl Scalar {
         self.tidy();
     }
 
-    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is the growth since the
-    /// previous increment. If the entry has no increment after `mark`, the author begins a new one.
+    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is
+    /// the growth since the previous increment. If the entry has no increment after `mark`, a new one begins.
     pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let increments = &mut self.more.get_or_insert_default().increments;
         let latest = increments.iter_mut().rfind(|sum| sum.last.incarnation() == dot.incarnation());
@@ -331,7 +334,7 @@ impl Scalar {
         }
     }
 
-    /// Numbers the incarnation's pending increments, and returns the sum of its entry. Returns `None` if nothing is pending.
+    /// Numbers the incarnation's pending increments, and returns its entry's sum, unless none is pending.
     pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
         let increments = &mut self.more.as_mut()?.increments;
         let pending = Dot::new(dot.incarnation(), Dot::PENDING);
@@ -346,7 +349,7 @@ impl Scalar {
         self.entries_of(incarnation).next_back()
     }
 
-    /// Returns the increments of other incarnations that a clearing command of `incarnation` removes, the latest first.
+    /// Returns the increments of other incarnations that a removal by `incarnation` takes, latest first.
     pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
         let others = self.increments().iter().rev().filter(move |sum| sum.last.incarnation() != incarnation);
         others.map(|sum| SeenSum { incarnation: sum.last.incarnation(), total: sum.total.clone() })
@@ -358,7 +361,7 @@ impl Scalar {
         self.increments().iter().map(|sum| (sum.last, sum.remaining())).chain(folded)
     }
 
-    /// Returns the number of the first increment of the sum that contains an increment, if that is not removed.
+    /// Returns the first number of the sum that contains an increment, if that is not removed.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
         let has_it = |sum: &&Increments| {
             (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
@@ -445,7 +448,7 @@ impl Scalar {
         }
     }
 
-    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
+    /// Applies a change of this scalar. The author's increments up to `mark` belong to an earlier sum.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History, mark: u64) {
         let own = |seen| own_sums(&known_sums(seen, history));
         match change {
@@ -459,7 +462,7 @@ impl Scalar {
         }
     }
 
-    /// Returns the value that readers see: the latest write, plus all remaining increments if the written value is a number.
+    /// Returns the visible value: the latest write, plus the remaining increments if it is a number.
     #[inline]
     pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         match self.only_write() {
@@ -557,8 +560,8 @@ fn is_replaced(write: &ScalarWrite) -> bool {
     write.value.state() == Some(ValueState::Replaced)
 }
 
-/// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same incarnation, and then also
-/// the patches that need it.
+/// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same
+/// incarnation, and then also the patches that need it.
 pub(super) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
 }

@@ -7,8 +7,8 @@
 //! | 2 | sums of a counter | how many, sums |
 //! | 3 | the same on a written value | how many, sums, and a value in form 1 |
 //!
-//! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied without decoding
-//! the field.
+//! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied
+//! without decoding the field.
 
 use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
@@ -19,7 +19,7 @@ use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};
 
-/// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an integer of 64 bits.
+/// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an `i64`.
 const FOLDED: u64 = 1;
 const REMOVED: u64 = 2;
 const WHOLE: u64 = 4;
@@ -127,7 +127,7 @@ impl Increments {
     }
 }
 
-/// Takes a sum after its last change: the distance of the first one with the bits, the total, and what is removed.
+/// Takes a sum after its last change: the first one's distance with the bits, the total, the removed part.
 fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     let first = take(bytes);
     let total = if first & WHOLE > 0 { unzigzag(take(bytes)).into() } else { Number::unpack(bytes) };
@@ -256,8 +256,8 @@ pub(crate) fn increment(
     block.overwrite(from..until, &bytes).then_some(())
 }
 
-/// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes several fields
-/// often writes all, and then they take less memory.
+/// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes
+/// several fields often writes all, and then they take less memory.
 fn renew(block: &mut Block<Scalar>, change: &Origin) {
     let origin = block.origin();
     let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);

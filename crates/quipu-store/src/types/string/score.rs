@@ -11,7 +11,7 @@ use crate::number::Number;
 use crate::ordered;
 use crate::varint::take;
 
-/// The effect of a written score on concurrent ones. They are applied in the order of the clocks, as in one Redis.
+/// The effect of a written score on concurrent ones. They are applied in clock order, as in one Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Rule {
     /// The score replaces earlier ones.
@@ -44,8 +44,8 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Returns the value of a [`Scalar`] with this score: the rule, and the bytes of the score without zeros at the end. Most
-    /// scores have few digits, and then few bytes.
+    /// Returns the value of a [`Scalar`] with this score: the rule, and the bytes of the score without zeros
+    /// at the end. Most scores have few digits, and then few bytes.
     pub(crate) fn to_bytes(self) -> SmallVec<[u8; 16]> {
         let score = self.score.to_be_bytes();
         let length = score.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);

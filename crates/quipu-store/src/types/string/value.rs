@@ -9,8 +9,8 @@ use crate::causal::{Dot, History};
 /// Longest string, in bytes.
 pub(crate) const LONGEST: usize = 512 << 20;
 
-/// The number of low bits of a write's time that are its author's clock. The bits above hold the epoch of the home that decided
-/// the value, or 0. So it beats concurrent plain ones.
+/// The number of low bits of a write's time that are its author's clock. The bits above hold the epoch of the
+/// home that decided the value, or 0. So it beats concurrent plain ones.
 pub(crate) const CLOCK_BITS: u32 = 48;
 
 /// Returns the clock in a write's time.
@@ -18,7 +18,7 @@ pub(crate) const fn clock(at: u64) -> u64 {
     at & ((1 << CLOCK_BITS) - 1)
 }
 
-/// Maximum number of zeros that a patch can put before its bytes. Damaged frames must not take much more memory than they have bytes.
+/// Maximum zeros that a patch can put before its bytes, so that damaged frames take little memory.
 pub(crate) const GAP: usize = 1 << 20;
 
 /// A string that grows gets more memory than it needs: this part of its length.
@@ -28,8 +28,8 @@ const SPARE: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ScalarWrite {
     pub(crate) dot: Dot,
-    /// Wall-clock time of the author in milliseconds, and above its [bits](CLOCK_BITS) the epoch of a home. Decides between
-    /// concurrent writes.
+    /// Wall-clock time of the author in milliseconds, and above its [bits](CLOCK_BITS) the epoch of a home.
+    /// Decides between concurrent writes.
     pub(crate) at: u64,
     pub(crate) value: Value,
 }
@@ -80,7 +80,7 @@ pub(crate) enum Value {
 pub(crate) enum ValueState {
     /// The frames have only patches of an earlier value.
     Patched = 1,
-    /// This store could not apply the patch, because a concurrent change had replaced what the patch was made on.
+    /// This store could not apply the patch, because a concurrent change had replaced its base.
     Missing,
     /// A missing value replaces this one. Readers see it until that one is there.
     Replaced,
@@ -130,8 +130,8 @@ impl Value {
         }
     }
 
-    /// Writes bytes from a position on. Zeros fill a gap before them. Takes time in proportion to their number, apart from
-    /// the occasional growth of the memory. A missing value stays missing.
+    /// Writes bytes from a position on. Zeros fill a gap before them. Takes time in proportion to their
+    /// number, apart from the occasional growth of the memory. A missing value stays missing.
     pub(crate) fn patched(self, from: usize, bytes: &[u8]) -> Self {
         if self.is_missing() {
             return self;

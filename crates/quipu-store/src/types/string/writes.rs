@@ -1,4 +1,4 @@
-//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference to the previous value: a patch.
+//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference: a patch.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use crate::store::{Store, borrowed};
 use crate::types::change::Base;
 use crate::types::{Change, Kind, Target};
 
-/// Number of bytes that a patch must save. Shorter values are written as a whole, so that nobody can lack them.
+/// Bytes that a patch must save. Shorter values are written whole, so that nobody can lack them.
 const SAVED: usize = 1 << 10;
 
 /// Gives a key a string as its only content, without an expiry.
@@ -41,8 +41,8 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     }
 }
 
-/// Changes a bit of a string. `old` is the present bit, and `length` that of the string. Other sites can change other bits at the
-/// same time.
+/// Changes a bit of a string. `old` is the present bit, and `length` that of the string. Other sites can
+/// change other bits at the same time.
 pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old, length): (bool, usize)) {
     let byte = (at / 8) as usize;
     let is_counter = store.get(key).is_some_and(|content| match content {
@@ -74,8 +74,8 @@ pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old
     }
 }
 
-/// Removes a key that has expired, if it has a string. All bits of a string are as old as the last one, so a new bit would bring
-/// the others back.
+/// Removes a key that has expired, if it has a string. All bits of a string are as old as the last one, so a
+/// new bit would bring the others back.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
     let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
     if store.passed(key) > 0 && store.get(key).is_none() && store.keys.object(key).is_some_and(has_string) {
@@ -83,12 +83,12 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Writes bytes into a string from a position on, and returns its new length. Zeros fill a gap before them. The key keeps
-/// its expiry.
+/// Writes bytes into a string from a position on, and returns its new length. Zeros fill a gap before them.
+/// The key keeps its expiry.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) -> usize {
     store.refresh(key);
     if store.format() >= PATCHES && from > GAP && base_of(store, key).is_none() {
-        // A counter or a short bitmap becomes a written value first, so that no frame holds the zeros of the gap.
+        // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
         let before = store.string(key).ok().flatten().filter(|before| before.len() < from - GAP);
         if let Some(before) = before.map(Cow::into_owned) {
             write_string(store, key, &before, true);
@@ -130,8 +130,8 @@ fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     })
 }
 
-/// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and among these the
-/// higher epoch counts.
+/// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and
+/// among these the higher epoch counts.
 pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     let before = store.homes.set_deciding(true);
     write_string(store, key, value, keeps_expiry);

@@ -1,4 +1,4 @@
-//! Random commands on one list do what they do with a `Vec`, at this site and at another one that receives the changes.
+//! Random commands on a list do what they do with a `Vec`, here and at a site that receives the changes.
 
 use crate::testing::{call, pass, store};
 use crate::{Receipt, Reply, Store};

@@ -39,7 +39,7 @@ struct Site {
     received: [usize; 3],
     /// The ids that a reader at this site has read.
     read: Vec<String>,
-    /// A snapshot that is being made, the position in the log of its beginning, and the position of its next chunk.
+    /// A snapshot in progress, the position in the log of its beginning, and the position of its next chunk.
     snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     incarnations: u64,
 }

@@ -165,7 +165,7 @@ pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     increment(store, args[0], (args[2], by), &options, out)
 }
 
-/// Adds to a score. The increments of all sites add up, unless the result is infinite or an increment has too many decimal places.
+/// Adds to a score. All sites' increments add up, unless the result is infinite or one is too precise.
 fn increment(
     store: &mut Store,
     key: &[u8],
@@ -235,7 +235,7 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
-        // The table can have many members without a score. A scan that began while the set was large gets all members, too.
+        // The table can have many members without a score. A scan begun on a large set gets all members, too.
         Some((set, Some(_))) if set.is_small() => {
             (0, scan.restarted().all(set.range(0..usize::MAX), |(member, _)| member))
         }

@@ -1,5 +1,5 @@
-//! The members of a sorted set, each with a score. A score is a written number and the increments of a counter on top of it, as the
-//! value of a [field](super::hash).
+//! The members of a sorted set, each with a score. A score is a written number and the increments of a
+//! counter on top of it, as the value of a [field](super::hash).
 //!
 //! - `table.rs`: the members of a large sorted set, and their order.
 //! - `writes.rs`, `commands.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
@@ -39,7 +39,7 @@ pub(crate) type SortedSet = ScalarMap<ScoreTable>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
-    /// Writes scores in place of everything that the author had seen, except the increments of other incarnations.
+    /// Writes scores in place of all that the author had seen, except others' increments.
     Write {
         /// The author's wall clock in milliseconds.
         time: u64,
@@ -49,12 +49,12 @@ pub(crate) enum ScoreChange<'a> {
     },
     /// Removes what the author had seen, except the increments of other incarnations.
     Remove(#[serde(borrow)] Vec<&'a Bytes>),
-    /// The sum of the author's increments is now `total`. It has grown by `by` since the author's previous increment.
+    /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
     Increment { member: &'a Bytes, total: Number, by: Number },
     /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
-    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
-    /// all others.
+    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of
+    /// these increments, and had seen all others.
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
 

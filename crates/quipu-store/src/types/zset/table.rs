@@ -1,6 +1,6 @@
 //! The members of a sorted set that is too large for a [block](crate::collections::Block).
 //!
-//! Most members have one written score, or the increments of one site. These take little memory, and [`Scalar`] holds all others.
+//! Most members have one written score, or one site's increments. [`Scalar`] holds the others.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ pub(crate) enum ScoreEntry {
     Other(Option<[u8; 8]>),
 }
 
-/// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, which is enough until the year 2109.
+/// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, enough until 2109.
 #[derive(Clone, Copy)]
 pub(crate) struct Stamp([u8; 12]);
 

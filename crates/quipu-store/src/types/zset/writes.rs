@@ -1,7 +1,7 @@
 //! Writing sorted sets.
 //!
-//! A change that replaces or removes members does not list the increments of other incarnations in them. A change before it removes these
-//! increments, if there are any.
+//! A change that replaces or removes members does not list the increments of other incarnations in them. A
+//! change before it removes these increments, if there are any.
 
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
@@ -15,8 +15,8 @@ use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change};
 
-/// Writes scores. Writing the same ones again protects the members from concurrent removals, and is no change for clients
-/// that watch the key.
+/// Writes scores. Writing the same ones again protects the members from concurrent removals, and is no change
+/// for clients that watch the key.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
     let set = if store.is_observed() { store.get(key) } else { None };
     let set = set.and_then(Content::part::<SortedSet>);
@@ -58,7 +58,7 @@ fn part<'a>(key: &'a [u8], change: ScoreChange<'a>) -> Change<'a> {
     Change::Part { key: Bytes::new(key), change: AnyChange::SortedSet(change) }
 }
 
-/// Prepares for an increment of a score: folds the increments of earlier incarnations, if there are several sums.
+/// Prepares a score's increment: folds the increments of earlier incarnations, if there are several sums.
 fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
     if !store.sums().can_fold() {
         return;

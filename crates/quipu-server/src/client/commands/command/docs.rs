@@ -1,4 +1,4 @@
-//! `COMMAND DOCS`. `redis-cli` builds its help and hints from the reply, so each usage is parsed into a tree of arguments.
+//! `COMMAND DOCS`. `redis-cli` builds its hints from it, so each usage is parsed into a tree.
 
 use quipu_store::{CommandSpec, flag};
 

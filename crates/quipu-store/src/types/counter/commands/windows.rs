@@ -1,8 +1,8 @@
 //! Windows: the number of events in the last seconds, minutes or hours.
 //!
-//! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a counter. So the events of
-//! all sites add up, also those that arrive late. Whoever begins a bucket removes the old ones, and prolongs the key. One more field
-//! has the length of the window, unless that is an hour.
+//! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a
+//! counter. So the events of all sites add up, also those that arrive late. Whoever begins a bucket removes
+//! the old ones, and prolongs the key. One more field has the length of the window, unless that is an hour.
 
 use std::ops::Range;
 
@@ -66,7 +66,7 @@ impl WindowOptions {
     }
 }
 
-/// Returns the time of an event. A time in another unit would make it too old for every window, or one of today.
+/// Returns an event's time. A wrong unit would make it too old for every window, or one of today.
 fn millis(time: i64, now: u64) -> Result<u64> {
     let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
     let time = known

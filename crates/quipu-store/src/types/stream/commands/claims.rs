@@ -97,7 +97,7 @@ impl XclaimOptions {
     }
 }
 
-/// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
+/// `XCLAIM key group consumer min-idle id... [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, name, _, idle, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;

@@ -210,7 +210,7 @@ enum ReadKind {
     Known(Id),
 }
 
-/// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]`.
+/// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...`.
 pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = ReadOptions::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();

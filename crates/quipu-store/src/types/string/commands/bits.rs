@@ -1,4 +1,4 @@
-//! The bits of strings. `SETBIT` changes a bit so that sites can do that at the same time. `BITFIELD` and `BITOP` write strings.
+//! The bits of strings. `SETBIT` merges concurrent changes of bits. `BITFIELD` and `BITOP` write strings.
 
 use std::ops::Range;
 
@@ -54,7 +54,7 @@ pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, bit_of(store, args[0], at)?.0)
 }
 
-/// Returns the bits between two ends, which count from the end of the string if they are negative. A unit is a byte or a bit.
+/// Returns the bits between two ends, negative ones from the string's end. A unit is a byte or a bit.
 fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<usize>> {
     let width = match unit {
         [] => 8,
@@ -219,7 +219,7 @@ impl Field {
         if self.is_signed { (-size / 2, size / 2 - 1) } else { (0, size - 1) }
     }
 
-    /// Returns the number in a part of the string that begins with the byte `from`. Everything after the part is 0.
+    /// Returns the number in a part of the string that begins with the byte `from`. All later bits are 0.
     fn read(&self, part: &[u8], from: usize) -> i128 {
         let bits = self.bits.clone().map(|at| at - 8 * from);
         let bit = |at: usize| part.get(at / 8).map_or(0, |byte| byte >> (7 - at % 8) & 1);

@@ -49,7 +49,7 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
 }
 
 impl Common {
-    /// Finds the text with a table of all pairs of places. Of several longest ones, this is the one that Redis finds.
+    /// Finds the text with a table of all pairs of places. Ties are broken as in Redis.
     fn of(one: &[u8], other: &[u8]) -> Self {
         let width = other.len();
         // A bit for each pair: whether the text continues before the byte of `one`.

@@ -180,7 +180,7 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(search)
     }
 
-    /// Parses the arguments after an option that sets the centre or the shape. Returns their number, or 0 for another option.
+    /// Parses the arguments of a centre or shape option. Returns their number, or 0 for another option.
     fn parse_area(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
         let length = |text: &[u8], name: &str| {
             float(text).ok_or_else(|| ErrorReply::from(format!("ERR need numeric {name}")))
@@ -239,7 +239,7 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(0)
     }
 
-    /// Fails if options are missing or contradict each other. `name` is that of a command whose options say everything.
+    /// Fails if options are missing or conflict. `name` is that of a command whose options say everything.
     fn check(&self, name: Option<&str>) -> Result {
         let fail = |text: String| Err(format!("ERR {text}").into());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {

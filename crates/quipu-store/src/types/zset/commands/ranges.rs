@@ -1,4 +1,4 @@
-//! Ranges of sorted sets: by rank, score or name. Changes name the members, because ranks and scores differ between sites.
+//! Ranges of sorted sets: by rank, score or name. Changes name members: ranks and scores differ by site.
 
 use std::ops::Range;
 
@@ -108,7 +108,7 @@ struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
-    /// Parses the ends and the options. `form` is what the name of the command says: the order, and whether it is reversed.
+    /// Parses the ends and the options. `form` is implied by the command: the order, and its direction.
     fn parse(args: Args<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
         let mut limit = (0, -1);

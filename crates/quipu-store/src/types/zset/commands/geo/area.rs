@@ -1,7 +1,7 @@
 //! Points on Earth, and areas around them.
 //!
-//! A grid divides the map. The score of a point is the number of its cell in the finest grid: the bits of the column and the row,
-//! alternating. So the points in a cell of a coarser grid have consecutive scores.
+//! A grid divides the map. The score of a point is the number of its cell in the finest grid: the bits of the
+//! column and the row, alternating. So the points in a cell of a coarser grid have consecutive scores.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -56,7 +56,7 @@ impl Point {
         self.cell(MAX_COORDINATES) as f64
     }
 
-    /// Returns the usual short name of the point. It has the bits of a cell, but in a map that ends at the poles.
+    /// Returns the point's geohash. It has the bits of a cell, but in a map that ends at the poles.
     pub(crate) fn name(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
         let letter = |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
@@ -115,7 +115,7 @@ impl Shape {
         is_inside.then(|| centre.distance(point))
     }
 
-    /// Returns the ranges of scores in which the area is: those of a cell that is about as large, and of its neighbours.
+    /// Returns the area's score ranges: those of a cell that is about as large, and of its neighbours.
     ///
     /// Their order is that of Redis, because `ANY` takes the first members.
     pub(crate) fn scores(self, centre: Point) -> Vec<[f64; 2]> {
@@ -195,8 +195,8 @@ impl Grid {
         self.bits > 1 && self.cell.iter().any(|cell| *cell == 0 || *cell == self.last())
     }
 
-    /// Returns true if the cell and its neighbours contain everything up to this distance, in degrees. `ends` says whether the map
-    /// ends in the north and south.
+    /// Returns true if the cell and its neighbours contain everything up to this distance, in degrees. `ends`
+    /// says whether the map ends in the north and south.
     fn covers(&self, reach: [f64; 2], ends: bool) -> bool {
         let reaches = |at: usize, side: usize| self.edges[at][side] + self.size[at] >= reach[at];
         let (first, last) = (ends && self.cell[1] <= 1, ends && self.cell[1] >= self.last() - 1);
