@@ -10,7 +10,7 @@ pub(crate) const SLOTS: u16 = 16_384;
 /// One of the ranges of slots into which the keys of a cluster are divided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// Its number, beginning with 0.
+    /// The range's number, beginning with 0.
     pub number: u16,
     /// The number of all ranges.
     pub count: u16,

@@ -113,12 +113,12 @@ pub struct LegacyCredentials {
 /// The treatment of the site that has used a data directory under another name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PreviousSite {
-    /// It stays a member, and a message says so.
+    /// The site stays a member, and a message says so.
     #[default]
     StaysWithWarning,
-    /// It stays a member: the directory is a copy.
+    /// The site stays a member: the directory is a copy.
     Stays,
-    /// It is no member any more: its name has changed.
+    /// The site leaves the members: its name has changed.
     Leaves,
 }
 

@@ -33,12 +33,12 @@ impl Tls {
 /// A rule for certificates of clients, or for encrypted links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsRule {
-    /// The other end needs it.
+    /// The other end must have a certificate, or use TLS.
     Yes,
-    /// It is not used.
+    /// The certificate or TLS is not used.
     #[default]
     No,
-    /// It is used if the other end has it.
+    /// The certificate or TLS is used if the other end has it.
     Optional,
 }
 

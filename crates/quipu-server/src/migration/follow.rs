@@ -232,7 +232,7 @@ pub(crate) struct Loopback {
     address: String,
     password: Option<String>,
     port: u16,
-    /// Its slots, if it has a part of a cluster's keys.
+    /// The source's slots, if it has a part of a cluster's keys.
     slots: Option<Vec<RangeInclusive<u16>>>,
 }
 

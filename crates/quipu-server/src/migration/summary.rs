@@ -30,7 +30,7 @@ pub struct Summary {
 /// Keys or commands that are left out for one reason.
 #[derive(Clone, Debug, Default)]
 pub struct LeftOut {
-    /// Their number.
+    /// The number of keys or commands.
     pub count: u64,
     /// The names of the first ones.
     pub names: Vec<String>,

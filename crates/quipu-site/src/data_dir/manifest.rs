@@ -42,7 +42,7 @@ impl Manifest {
     /// The name of the file that says what must be there.
     pub(super) const NAME: &str = "folder";
 
-    /// Its name while a full disk refuses a new one.
+    /// The manifest's name while a full disk refuses a new one.
     pub(super) const OUTDATED: &str = "folder-outdated";
 
     /// Reads what must be there. Returns the default if no file says it, as in directories of format 4.

@@ -16,9 +16,9 @@ pub(super) struct Inbox {
     incarnation: Option<ReplicaId>,
     /// The requests that have not run yet, by serial number.
     requests: BTreeMap<u64, ReceivedRequest>,
-    /// Their serial numbers in the order of arrival. Later ones need at least the same version.
+    /// The requests' serial numbers in order of arrival. Later ones need at least the same version.
     order: VecDeque<u64>,
-    /// Their size in bytes.
+    /// The size of the requests in bytes.
     bytes: usize,
     /// The size of the results that are not in the WAL yet.
     uncommitted: usize,

@@ -315,7 +315,7 @@ impl Requests {
 /// The numbers of the open requests for one home.
 #[derive(Default)]
 struct RequestQueue {
-    /// Those that are to be sent at once, oldest first.
+    /// The requests to send at once, oldest first.
     unsent: BTreeSet<u64>,
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
     repeats: [BTreeSet<(u64, u64)>; 2],

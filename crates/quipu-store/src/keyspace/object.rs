@@ -29,7 +29,7 @@ use crate::types::{
 pub(crate) struct Object {
     /// The string or counter.
     pub(crate) scalar: Scalar,
-    /// The other types.
+    /// The content of all types except the string.
     pub(crate) parts: Parts,
     pub(crate) expiries: Expiries,
     /// Values that an expiry hides while newer ones are shown.

@@ -12,9 +12,9 @@ enum References {
     /// The entries stay pending.
     #[default]
     Keep,
-    /// They are no longer pending.
+    /// The entries are no longer pending.
     Delete,
-    /// They are not removed.
+    /// The entries are not removed.
     Acked,
 }
 

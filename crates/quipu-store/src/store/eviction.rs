@@ -29,7 +29,7 @@ pub enum Policy {
     None,
     /// All keys.
     All(EvictionOrder),
-    /// Those with an expiry.
+    /// Keys with an expiry.
     Expiring(EvictionOrder),
 }
 

@@ -138,9 +138,9 @@ pub struct Home {
 pub(crate) enum Base {
     /// An empty string.
     Empty,
-    /// That of the author's change with this number.
+    /// The value of the author's change with this number.
     Own(u64),
-    /// That of another incarnation's change.
+    /// The value of another incarnation's change.
     Other(ReplicaId, u64),
 }
 

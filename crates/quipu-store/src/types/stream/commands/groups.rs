@@ -204,9 +204,9 @@ fn begin(
 /// The entries of a stream for a consumer.
 #[derive(Clone, Copy)]
 enum ReadKind {
-    /// New ones.
+    /// New entries.
     New,
-    /// Those after an id that it has and has not acknowledged.
+    /// The consumer's pending entries after an id.
     Known(Id),
 }
 
