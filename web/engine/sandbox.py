@@ -3,6 +3,7 @@
 import ast
 import builtins
 import copy
+import gc
 import json
 import os
 import random
@@ -162,6 +163,8 @@ class Sandbox:
     """The nodes of one run."""
 
     def __init__(self, source):
+        # The traceback of the previous source's error may hold a coroutine, whose warning would blame this source.
+        gc.collect()
         tree = ast.fix_missing_locations(Instrument().visit(ast.parse(source, FILE)))
         self.code = compile(tree, FILE, "exec")
         self.rounds, self.forgotten, self.merges = ROUNDS_MAX, None, Merges()
