@@ -5,7 +5,7 @@ use quipu_sim::Fault;
 
 use super::{check, same_kind};
 use crate::check::{AcceptableSums, Validity};
-use crate::history::{Action, Answer, Operation, Options, Outcome, Workload};
+use crate::history::{Action, Answer, Mistake, MistakeKind, Operation, Options, Outcome, Workload};
 
 fn op(node: u16, action: Action, invoked: u64, completed: u64, outcome: Outcome) -> Operation {
     Operation {
@@ -485,4 +485,13 @@ fn a_server_that_does_not_run_may_refuse_all_requests() {
     assert_eq!(verdict(&[]), Validity::Invalid);
     let killed = (Time::from_millis(5), Fault::Kill(vec![0]));
     assert_eq!(verdict(&[killed, (Time::from_millis(100), Fault::Restart(vec![0]))]), Validity::Valid);
+}
+
+#[test]
+fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
+    let history = [op(0, Action::Add(4), 0, 1, done()), last(op(0, Action::Read, 8, 9, counter(4)))];
+    let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
+    checked.heed(&[Mistake { node: "n1".into(), kind: MistakeKind::Flood, count: 1, examples: Vec::new() }]);
+    assert_eq!((checked.verdict, checked.maelstrom), (Validity::Invalid, Validity::Unknown));
+    assert_eq!(checked.broken_protocol(), Some("n1 sent messages without end"));
 }

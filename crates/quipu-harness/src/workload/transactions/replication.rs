@@ -3,8 +3,6 @@
 //! Weak consistency models hold trivially for nodes that never exchange a message. This check demands replication, but
 //! not convergence: nodes that apply writes in order of arrival may end with different values.
 
-use std::time::Duration;
-
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::{number, results};
@@ -35,12 +33,8 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
     let writes = Writes::of(history);
     let reads: Vec<_> = history.iter().enumerate().flat_map(|(index, op)| Read::all(index, op)).collect();
     let mut check = ReadCheck::new(REPLICATION);
-    let chances: Vec<_> =
-        reads.iter().filter_map(|read| Some((read, writes.time_to_arrive(lives, read)?))).collect();
-    // Nodes may replicate in batches, so at least one write must have had plenty of time.
-    if let Some((first, _)) = chances.iter().find(|(_, time)| *time > REPLICATION_LAG)
-        && chances.len() >= ANSWERS_MIN as usize
-    {
+    let chances: Vec<_> = reads.iter().filter(|read| writes.could_be_foreign(lives, read)).collect();
+    if let Some(first) = chances.first().filter(|_| chances.len() >= ANSWERS_MIN as usize) {
         let is_foreign = |read: &Read<'_>| writes.shown(read).any(|(_, writer)| writer.node != read.op.node);
         let text = || format!("no node saw another's write, although {} reads followed one", chances.len());
         check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
@@ -105,13 +99,12 @@ impl<'a> Writes<'a> {
         self.to(read.key).filter(|(value, _)| read.values().contains(value))
     }
 
-    /// The time that the last write before a read has had to arrive over an intact network. `None` if it was at the same
-    /// node.
-    fn time_to_arrive(&self, lives: &Lives, read: &Read<'_>) -> Option<Duration> {
-        let (_, writer) =
-            self.to(read.key).filter(|(_, op)| op.is_ok() && op.invoked <= read.op.completed).last()?;
-        let sent = lives.connected_since(read.op.invoked).max(writer.completed);
-        (writer.node != read.op.node).then(|| read.op.invoked.since(sent))
+    /// True if the last write before a read was at another node, and the network has been intact for a while.
+    fn could_be_foreign(&self, lives: &Lives, read: &Read<'_>) -> bool {
+        let at = read.op.invoked;
+        let last = self.to(read.key).filter(|(_, op)| op.is_ok() && op.completed < at).last();
+        last.is_some_and(|(_, writer)| writer.node != read.op.node)
+            && lives.connected_since(at) + REPLICATION_LAG < at
     }
 
     /// Describes a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
