@@ -68,6 +68,23 @@ impl Challenge {
         }
     }
 
+    /// The name of the built-in node that solves it.
+    pub const fn solution(self) -> &'static str {
+        match self {
+            Self::Echo => "echo",
+            Self::UniqueIds => "unique-ids",
+            Self::SingleNodeBroadcast
+            | Self::MultiNodeBroadcast
+            | Self::FaultTolerantBroadcast
+            | Self::LowLatencyBroadcast
+            | Self::LowTrafficBroadcast => "broadcast",
+            Self::Counter => "chain",
+            Self::SingleNodeLog | Self::MultiNodeLog => "kafka",
+            Self::EfficientLog => "replicated-kafka",
+            Self::SingleNodeTransactions | Self::ReadUncommitted | Self::ReadCommitted => "txn",
+        }
+    }
+
     /// The options of the challenge's runs. Challenges 3d, 3e and 6b have two: without partitions, and with them.
     pub fn runs(self, seed: u64) -> Vec<Options> {
         let load = |workload, node_count: u16, clients_per_node: u32, rate| Options {

@@ -2,6 +2,7 @@
 
 mod analyze;
 mod backup;
+mod challenge;
 mod compare;
 mod connection;
 mod demo;
@@ -54,6 +55,7 @@ pub enum Command {
     Import(import::ImportCommand),
     Repair(repair::RepairCommand),
     Test(Box<test::TestCommand>),
+    Challenge(Box<challenge::ChallengeCommand>),
     Demo(demo::DemoCommand),
     Explore(Box<explore::ExploreCommand>),
     Replay(Box<replay::ReplayCommand>),
@@ -78,6 +80,7 @@ impl Cli {
             Command::Import(command) => return command.run(),
             Command::Repair(command) => return command.run(),
             Command::Test(command) => command.run()?,
+            Command::Challenge(command) => command.run()?,
             Command::Demo(command) => command.run()?,
             Command::Explore(command) => command.run()?,
             Command::Replay(command) => command.run()?,

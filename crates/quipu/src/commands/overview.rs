@@ -7,7 +7,7 @@ use super::Command;
 
 /// The headings and their commands, in the order of the page.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Learn", &["learn", "demo", "compare"]),
+    ("Learn", &["learn", "challenge", "demo", "compare"]),
     ("Test distributed systems", &["test", "explore", "replay", "analyze", "search", "rates", "node"]),
     ("Run the server", &["serve", "import", "backup", "repair"]),
     ("Operate a cluster", &["members", "forget", "home", "move"]),
@@ -17,7 +17,9 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   # Open the course in the browser
   quipu learn --open
-  # Run the counter challenge of Gossip Glomers under network partitions
+  # Test your solution of a Gossip Glomers challenge
+  quipu challenge 4 --bin ./my-counter
+  # Test a built-in counter under network partitions
   quipu test -w g-counter --node-count 3 --rate 100 --nemesis partition
   # Test your own node
   quipu test -w broadcast --bin ./my-node.py --time-limit 10

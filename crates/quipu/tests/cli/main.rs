@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod causes;
+mod challenges;
 mod demo;
 mod durable;
 mod endings;

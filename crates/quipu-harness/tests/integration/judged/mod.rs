@@ -8,6 +8,7 @@ mod broadcast;
 mod cart;
 mod case;
 mod central;
+mod challenges;
 mod counters;
 mod echo;
 mod g_set;

@@ -1,0 +1,96 @@
+//! The last result of each challenge, kept in `store/challenges/NUMBER.json`, and the list that shows them.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use quipu_harness::check::Validity;
+use quipu_harness::history::Challenge;
+use quipu_harness::report::catalog;
+use quipu_harness::words::printable;
+use serde_json::{Value as Json, json};
+
+use crate::terminal::{Paint, complain, say};
+
+/// Keeps the report of an attempt. A failure is only a warning, because the attempt has its verdict all the same.
+pub(super) fn save(challenge: Challenge, report: &Json) {
+    let file = file(challenge);
+    // Several attempts may end at once. Each replaces the whole file.
+    let draft = file.with_extension(format!("draft-{}", std::process::id()));
+    let write = || -> io::Result<()> {
+        fs::create_dir_all(directory())?;
+        fs::write(&draft, format!("{report:#}\n"))?;
+        fs::rename(&draft, &file)
+    };
+    if let Err(error) = write() {
+        complain(format!(
+            "warning: cannot write {}: {error}; the list will not show this result",
+            file.display()
+        ));
+    }
+}
+
+/// Prints all challenges with their last results.
+pub(super) fn list(as_json: bool) {
+    if as_json {
+        let entry = |challenge: Challenge| {
+            json!({
+                "challenge": challenge.to_string(),
+                "title": challenge.title(),
+                "workload": challenge.runs(0)[0].workload.to_string(),
+                "solution": challenge.solution(),
+                "last": load(challenge),
+            })
+        };
+        return say(format!("{:#}", Challenge::all().map(entry).collect::<Json>()));
+    }
+    let paint = Paint::of_stdout();
+    say(paint.bold(&format!("{:<3} {:<30} {}", "", "challenge", "last result")));
+    for challenge in Challenge::all() {
+        let last = load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
+        say(format!("{:<3} {:<30} {last}", challenge.to_string(), challenge.title()));
+    }
+    say(
+        "\nTest your program with `quipu challenge NUMBER --bin PROGRAM`.\nWithout --bin, Quipu's own solution runs.",
+    );
+}
+
+/// A result with its node and seed: `passed   my-counter, seed 7`.
+fn describe(report: &Json, paint: Paint) -> String {
+    let text = |name: &str| printable(report[name].as_str().unwrap_or("?"), 60);
+    let result = text("result");
+    let validity = if result == "unknown" { Validity::Unknown } else { Validity::of(result == "passed") };
+    let origin = if report["built-in?"] == true { "built-in node " } else { "" };
+    format!(
+        "{} {origin}{}, seed {}",
+        paint.coloured(validity, &format!("{result:<8}")),
+        text("node"),
+        report["seed"]
+    )
+}
+
+/// The report of the last attempt, if there is a readable one.
+fn load(challenge: Challenge) -> Option<Json> {
+    let file = file(challenge);
+    let problem = match fs::read(&file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return None,
+        Err(error) => error.to_string(),
+        Ok(bytes) => match serde_json::from_slice(&bytes) {
+            Ok(report) => return Some(report),
+            Err(error) => error.to_string(),
+        },
+    };
+    complain(format!(
+        "warning: cannot read {}: {problem}; run the challenge again to replace it",
+        file.display()
+    ));
+    None
+}
+
+fn directory() -> PathBuf {
+    Path::new(catalog::NAME).join("challenges")
+}
+
+fn file(challenge: Challenge) -> PathBuf {
+    directory().join(format!("{challenge}.json"))
+}

@@ -1,0 +1,78 @@
+//! `quipu challenge`: Quipu's solutions, the table of goals, the list, and the files of a run.
+
+use std::fs;
+
+use crate::Folder;
+
+/// The tests of `quipu-harness` run the solutions of all challenges, with a shorter load.
+#[test]
+fn the_solution_runs_by_default_and_passes() {
+    let folder = Folder::new();
+    for number in ["1", "3c", "4"] {
+        let ended = folder.quipu(&format!("challenge {number} --seed 1 --json"));
+        let report = ended.json();
+        assert_eq!((ended.code, &report["result"]), (Some(0), &"passed".into()), "{report:#}");
+        for run in report["runs"].as_array().unwrap() {
+            let has_partitions = run["options"]["nemesis"][0] == "partition";
+            assert_eq!(run["fault-counts"]["partition"].is_u64(), has_partitions, "{run:#}");
+        }
+    }
+}
+
+#[test]
+fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
+    let folder = Folder::new();
+    assert_eq!(folder.quipu("challenge").line("3b"), "Multi-node broadcast           not run");
+
+    let ended = folder.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1");
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let missed = ended.line("missed");
+    assert!(
+        missed.starts_with("maximum latency below 5000 ms") && missed.ends_with("Quipu only"),
+        "{missed}"
+    );
+    assert_eq!(ended.line("note"), "Maelstrom's own checks would call this run valid");
+    assert!(ended.stdout.ends_with("Challenge 3b failed. Missed: maximum latency below 5000 ms.\n"));
+    assert!(folder.read("store/broadcast/latest/results.edn").ends_with("\n :valid? false}\n"));
+
+    assert!(folder.quipu("challenge").line("3b").contains("failed   built-in node broadcast --flush 6000"));
+    assert_eq!(folder.quipu("challenge --json").json()[3]["last"]["result"], "failed");
+    let again = ended.line("again").strip_prefix("quipu").unwrap();
+    assert_eq!(folder.quipu(again).stdout, ended.stdout);
+    for command in ["analyze store/latest", "replay store/latest"] {
+        assert_eq!(
+            folder.quipu(command).line("missed").split("  ").next(),
+            missed.split("  ").next(),
+            "{command}"
+        );
+    }
+}
+
+#[test]
+fn a_program_that_does_not_start_replaces_an_earlier_success() {
+    let folder = Folder::new();
+    assert_eq!(folder.quipu("challenge 1").code, Some(0));
+    assert_eq!(folder.quipu("challenge 1 --bin false").code, Some(255));
+    assert!(folder.quipu("challenge").line("1 ").contains("crashed  false, seed "));
+
+    fs::write(folder.path("store/challenges/1.json"), "{").unwrap();
+    let listed = folder.quipu("challenge");
+    assert!(listed.code == Some(0) && listed.stderr.contains("1.json"), "{listed:?}");
+}
+
+#[test]
+fn a_missing_or_ambiguous_number_is_a_usage_error() {
+    let folder = Folder::new();
+    for (command, cure) in [("challenge 3", "3a, 3b, 3c, 3d, 3e"), ("challenge --bin false", "1, 2, 3a")] {
+        let ended = folder.quipu(command);
+        assert!(ended.code == Some(254) && ended.stderr.contains(cure), "{ended:?}");
+    }
+}
+
+#[test]
+fn the_summary_admits_that_no_link_was_cut_and_strict_cuts_one() {
+    let folder = Folder::new();
+    let command = "test --node gossip --node-count 3 --time-limit 4 --nemesis partition --seed 5";
+    assert!(folder.quipu(command).line("faults").starts_with("no link was cut"));
+    assert!(folder.quipu(&format!("{command} --strict")).line("faults").starts_with("1 partition, for "));
+}
