@@ -20,11 +20,12 @@ use crate::test_flags::{as_typed, drawn_seed};
 
 /// Run a Gossip Glomers challenge and check its goals.
 ///
-/// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the challenge's
-/// text demands, such as the limits on messages and latency, and prints each goal beside the measured value. A challenge
-/// with partitions always gets one under load.
+/// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the
+/// challenge's text demands, such as the limits on messages and latency, and prints each goal beside the
+/// measured value. A challenge with partitions always gets one under load.
 ///
-/// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last results.
+/// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
+/// results.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ChallengeCommand {
@@ -205,7 +206,8 @@ impl Attempt<'_> {
         format!("{heading}; run {} of {}, {faults} partitions", index + 1, self.runs.len())
     }
 
-    /// The directory of a run. By default it is beside those of `quipu test`, so that `store/WORKLOAD/latest` finds it.
+    /// The directory of a run. By default it is beside those of `quipu test`, so that `store/WORKLOAD/latest`
+    /// finds it.
     fn directory(&self, index: usize, options: &Options) -> PathBuf {
         match &self.flags.out {
             Some(out) if self.runs.len() == 1 => out.clone(),

@@ -1,4 +1,5 @@
-//! The goals of challenges: nodes that pass Maelstrom's checks but miss a goal, and unusual ones that meet all.
+//! The goals of challenges: nodes that pass Maelstrom's checks but miss a goal, and unusual ones that meet
+//! all.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,7 +12,8 @@ use serde_json::{Value as Json, json};
 
 use crate::terminal::{Paint, complain, say};
 
-/// Keeps the report of an attempt. A failure is only a warning, because the attempt has its verdict all the same.
+/// Keeps the report of an attempt. A failure is only a warning, because the attempt has its verdict all the
+/// same.
 pub(super) fn save(challenge: Challenge, report: &Json) {
     let file = file(challenge);
     // Several attempts may end at once. Each replaces the whole file.
