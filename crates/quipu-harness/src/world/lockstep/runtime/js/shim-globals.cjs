@@ -5,7 +5,7 @@ const crypto = require("node:crypto");
 const { performance } = require("node:perf_hooks");
 const { MILLISECOND } = require("./link.cjs");
 
-/** @typedef {InstanceType<typeof import("./link.cjs").Link>} Link */
+/** @typedef {import("./link.cjs").Link} Link */
 
 /** @param {Link} link */
 function replaceClocks(link) {

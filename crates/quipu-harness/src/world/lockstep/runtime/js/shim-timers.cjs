@@ -9,7 +9,7 @@ const { MILLISECOND } = require("./link.cjs");
 
 const DELAY_MILLISECONDS_MAX = 2 ** 31 - 1;
 
-/** @typedef {InstanceType<typeof import("./link.cjs").Link>} Link */
+/** @typedef {import("./link.cjs").Link} Link */
 /** @typedef {{ signal?: AbortSignal, ref?: boolean }} Options */
 
 /** The handle that `setTimeout`, `setInterval` and `setImmediate` return. */

@@ -5,6 +5,7 @@
 "use strict";
 
 const { readFileSync } = require("node:fs");
+const { setFlagsFromString } = require("node:v8");
 const { Ended, Link, MEMORY_BYTES_MAX, OUT_OF_MEMORY, Pipes } = require("./link.cjs");
 const { Errno, Files, Memory } = require("./wasi-files.cjs");
 
@@ -13,9 +14,13 @@ const FLAG_NONBLOCK = 4;
 const Event = { CLOCK: 0, READ: 1 };
 const SUBSCRIPTION_BYTES = 48;
 const EVENT_BYTES = 32;
+/** Variables that describe the user's shell and not the program. */
+const SESSION_VARIABLES = /^(_|CI|GOROOT|HOME|HOSTNAME|LANG|LOGNAME|(OLD)?PWD|PATH|SHELL|SHLVL|TERM|TMPDIR|USER)$/;
 const YIELDS_MAX = 1_000_000;
 /** The exit status of a native program that aborts. */
 const STATUS_TRAP = 134;
+
+/** @typedef {{ userData: bigint, type: number, isStdin: boolean, deadline: number }} Subscription */
 
 /** The system calls on arguments, clocks, randomness and the standard streams. `Files` has the others. */
 class System {
@@ -27,9 +32,9 @@ class System {
   #yields = 0;
 
   /**
-   * @param {InstanceType<typeof Link>} link
-   * @param {InstanceType<typeof Memory>} memory
-   * @param {InstanceType<typeof Files>} files
+   * @param {Link} link
+   * @param {Memory} memory
+   * @param {Files} files
    * @param {boolean} nonblocking The initial mode of stdin.
    */
   constructor(link, memory, files, nonblocking) {
@@ -126,6 +131,7 @@ class System {
     if (count === 0) return Errno.EINVAL;
     const link = this.#link;
     const view = this.#memory.view();
+    /** @type {Subscription[]} */
     const waits = [];
     for (let index = 0; index < count; index++) {
       waits.push(this.#subscription(subscriptions + index * SUBSCRIPTION_BYTES));
@@ -179,18 +185,24 @@ class System {
   }
 }
 
-/** The program's environment. Its working directory is the root of its file system. */
-const environment = Object.entries({ ...process.env, PWD: "/", TMPDIR: "/tmp" })
-  // These variables differ between two calls from one shell, which would shift the program's heap.
-  .filter(([name]) => !["_", "OLDPWD", "SHLVL"].includes(name))
-  .map(([name, value]) => `${name}=${value}`)
-  .sort();
+/**
+ * Returns the program's environment: the user's variables whose names occur in the module.
+ *
+ * Any other variable would shift the program's heap, and with it the garbage collections. A seed would then
+ * give another run in another shell.
+ *
+ * @param {Buffer} bytes The module.
+ */
+function environmentOf(bytes) {
+  const names = Object.keys(process.env).filter((name) => !SESSION_VARIABLES.test(name) && bytes.includes(name));
+  return [...names.sort().map((name) => `${name}=${process.env[name]}`), "HOME=/", "PWD=/"];
+}
 
 /**
  * Returns the implementation of one imported function.
  *
  * @param {WebAssembly.ModuleImportDescriptor} descriptor
- * @param {InstanceType<typeof Link>} link
+ * @param {Link} link
  * @param {object[]} providers Objects whose methods are system calls. The first match is used.
  * @returns {Function}
  */
@@ -221,7 +233,7 @@ function resolve({ module, name, kind }, link, providers) {
  * Runs one instance from `start` to its end.
  *
  * @param {() => WebAssembly.Module} compile
- * @param {InstanceType<typeof Pipes>} pipes
+ * @param {Pipes} pipes
  */
 function runInstance(compile, pipes) {
   const link = new Link(pipes, (ended) => {
@@ -258,7 +270,7 @@ function runInstance(compile, pipes) {
  * Reports the exception that ended an instance.
  *
  * @param {unknown} error
- * @param {InstanceType<typeof Link>} link
+ * @param {Link} link
  * @param {number} memoryBytes
  */
 function finishAfter(error, link, memoryBytes) {
@@ -273,7 +285,14 @@ function finishAfter(error, link, memoryBytes) {
   link.finish(isOutOfMemory ? `escape ${OUT_OF_MEMORY}` : lastLine);
 }
 
+// A Go module has megabytes of code, and most of it never runs. These options validate a function at its first
+// call, and optimize only the hottest ones. Unlike options on the command line, unknown ones are not fatal.
+setFlagsFromString("--wasm-lazy-validation");
+setFlagsFromString("--wasm-tiering-budget=30000000");
+
+const moduleBytes = readFileSync(process.argv[2]);
+const environment = environmentOf(moduleBytes);
 /** @type {WebAssembly.Module | undefined} */
 let compiled;
 const pipes = new Pipes();
-for (;;) runInstance(() => (compiled ??= new WebAssembly.Module(readFileSync(process.argv[2]))), pipes);
+for (;;) runInstance(() => (compiled ??= new WebAssembly.Module(moduleBytes)), pipes);
