@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::check::{Cause, Checked, Validity};
-use crate::history::{MistakeKind, Run};
+use crate::history::{MistakeKind, Run, fault_window};
 use crate::maps::inserted;
 
 /// The result of an exploration.
@@ -36,6 +36,8 @@ pub struct Exploration {
     pub ok_operations: u64,
     /// Runs in which a node made a mistake, by kind.
     pub mistakes: BTreeMap<MistakeKind, u64>,
+    /// Runs in which a fault had an effect, by kind.
+    pub faults: BTreeMap<&'static str, u64>,
     /// The shortest failing run whose cause was found.
     pub shortest: Option<ShortestFailure>,
 }
@@ -64,6 +66,8 @@ pub struct Judged {
     pub final_reads: (u64, u64),
     /// The kinds of mistakes that nodes made.
     pub mistakes: BTreeSet<MistakeKind>,
+    /// The kinds of faults that had an effect.
+    pub faults: Vec<&'static str>,
     /// True if the run was interrupted. Such a run is not counted.
     pub interrupted: bool,
 }
@@ -78,6 +82,7 @@ impl Judged {
             server_messages: run.network.servers.msg_count,
             final_reads,
             mistakes: inserted(run.mistakes.iter().map(|mistake| mistake.kind)),
+            faults: fault_window::occurred(run).iter().map(|faults| faults.kind).collect(),
             interrupted: run.interrupted,
             checked,
         }
@@ -161,6 +166,9 @@ impl Exploration {
         self.operations += judged.operations;
         self.server_messages += judged.server_messages;
         self.ok_operations += judged.checked.stats.all.ok;
+        for kind in &judged.faults {
+            *self.faults.entry(kind).or_default() += 1;
+        }
         for kind in &judged.mistakes {
             *self.mistakes.entry(*kind).or_default() += 1;
         }

@@ -1,11 +1,12 @@
 //! `quipu explore`: runs many seeds, and prints the failure rate and the shortest failing run.
 
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::Args;
 use quipu_harness::cause;
 use quipu_harness::check::Checked;
-use quipu_harness::history::{MistakeKind, Options, Plan, Run};
+use quipu_harness::history::{MistakeKind, NemesisKind, Options, Plan, Run};
 use quipu_harness::report::store::RunFolder;
 use quipu_harness::run::explore::{Exploration, Judged, explore};
 use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
@@ -144,6 +145,7 @@ impl ExploreCommand {
         for (kind, runs) in &exploration.mistakes {
             say(format!("mistake      in {} a node {}", counted(runs, "run"), kind.words()));
         }
+        say(format!("faults       {}", faults(options, exploration)));
         let counts = if options.strict { "counted above" } else { "not counted without --strict" };
         say(format!(
             "every read   {} with a wrong or missing read ({counts})",
@@ -269,7 +271,9 @@ impl ExploreCommand {
         let folder = folder(self.out.as_deref(), &options, &format!("{}-shrunk", self.label(&options)))?;
         let path = folder.path().display().to_string();
         let command = as_typed(&["quipu".into(), "replay".into(), path, "--story".into()]);
-        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice)?;
+        // After Ctrl-C, the shortest run so far is still shown in full.
+        let tested =
+            self.subject().run_saved(saved, command, folder, Repeat::Twice, || ControlFlow::Continue(()))?;
         let finished = tested.finished(&options);
         let operations = tested.run.history.len();
         if self.json {
@@ -338,6 +342,22 @@ fn explore_with_progress(
     result
 }
 
+/// Describes the faults that occurred: `partition in 76 of 100 runs`.
+fn faults(options: &Options, exploration: &Exploration) -> String {
+    let mut counts = exploration.faults.clone();
+    let lacks_partitions = options.nemesis.contains(&NemesisKind::Partition)
+        && *counts.entry("partition").or_default() < exploration.seeds;
+    let all = counted(exploration.seeds, "run");
+    let mut parts: Vec<_> = counts.iter().map(|(kind, runs)| format!("{kind} in {runs} of {all}")).collect();
+    for (chance, kind) in [(options.loss, "loss"), (options.duplicate, "duplication")] {
+        parts.extend((chance > 0.0).then(|| format!("message {kind} with probability {chance}")));
+    }
+    if lacks_partitions && !options.thorough && options.node_count > 1 {
+        parts.push("--strict guarantees a partition".into());
+    }
+    if parts.is_empty() { "none".into() } else { parts.join("; ") }
+}
+
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
@@ -362,6 +382,7 @@ fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: 
         "availability": exploration.availability(),
         "final-reads": exploration.final_reads.0,
         "wrong-final-reads": exploration.final_reads.1,
+        "runs-with-faults": exploration.faults,
         "mistakes": mistakes,
         "causes": exploration.shortest.as_ref().map(|shortest| &shortest.causes),
         "shortest": shortest,

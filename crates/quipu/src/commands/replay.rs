@@ -119,7 +119,7 @@ impl ReplayCommand {
         let label = self.subject().label(options.workload);
         let folder = folder(self.out.as_deref(), &options, &format!("{label}-replay"))?;
         interrupt::listen();
-        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice)?;
+        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice, interrupt::flow)?;
         tested.finished(&options).report(match (self.story, self.json) {
             (true, _) => Style::Story,
             (_, true) => Style::Json,

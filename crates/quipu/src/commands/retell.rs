@@ -1,4 +1,4 @@
-//! The saved results of a program's run, which cannot be repeated exactly.
+//! The saved results of a run in real time, which cannot be repeated exactly.
 
 use std::fs;
 use std::path::Path;
@@ -54,6 +54,10 @@ fn tell(results: &Json, folder: &Path) {
         Some(cause) => say(format!("lesson       quipu learn {}", word(&cause["lesson"]))),
         None if results["valid?"] == true => say("cause        none: the run is valid"),
         None => say("cause        none was found; the page shows the messages and the checks"),
+    }
+    if let Some(counts) = results["fault-counts"].as_object() {
+        let parts: Vec<_> = counts.iter().map(|(kind, count)| format!("{kind}: {count}")).collect();
+        say(format!("faults       {}", if parts.is_empty() { "none".into() } else { parts.join("; ") }));
     }
     say(format!("page         {}/index.html", folder.display()));
     if let Some(command) = results["command"].as_str() {

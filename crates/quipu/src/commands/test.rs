@@ -4,7 +4,9 @@ mod program;
 mod subject;
 mod virtual_program;
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use quipu_harness::check::Checked;
@@ -133,26 +135,32 @@ pub(crate) fn run_in_virtual_time(
     world_seed: u64,
     make: &MakeNode,
 ) -> Result<(Run, Checked), Exit> {
-    let mut line = LiveLine::new();
-    let mut watch = |progress: Progress<'_>| {
-        line.tell(|| words(&progress));
-        interrupt::flow()
-    };
-    let result = simulate_watched(options, plan, world_seed, make, true, &mut watch);
-    line.finish();
-    result.map_err(Exit::crash)
+    with_progress(interrupt::flow, |watch| simulate_watched(options, plan, world_seed, make, true, watch))
+        .map_err(Exit::crash)
 }
 
 /// Runs a test in a world in real time, and shows its progress.
 pub(crate) fn run_in_real_time(options: &Options, world: &mut dyn World) -> Result<Run, Exit> {
+    with_progress(interrupt::flow, |watch| run(options, &Plan::Random, world, watch)).map_err(Exit::crash)
+}
+
+/// A function that ends a run early by breaking, such as [`interrupt::flow`].
+pub(crate) type Stop = fn() -> ControlFlow<()>;
+
+/// Calls `run` with a callback that shows its progress.
+fn with_progress<T>(stop: Stop, run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T) -> T {
     let mut line = LiveLine::new();
-    let mut watch = |progress: Progress<'_>| {
-        line.tell(|| words(&progress));
-        interrupt::flow()
-    };
-    let run = run(options, &Plan::Random, world, &mut watch);
+    let (mut elapsed, mut prefix) = (Duration::ZERO, "");
+    let result = run(&mut |progress: Progress<'_>| {
+        // The time starts again when a seed runs for the second time.
+        if std::mem::replace(&mut elapsed, progress.elapsed) > progress.elapsed {
+            prefix = "checking that the seed repeats: ";
+        }
+        line.tell(|| format!("{prefix}{}", words(&progress)));
+        stop()
+    });
     line.finish();
-    run.map_err(Exit::crash)
+    result
 }
 
 /// Prints the sent or received messages to stderr.

@@ -122,3 +122,13 @@ fn virtual_time_is_refused_for_servers_and_implied_for_built_in_nodes() {
     assert!(ended.stderr.contains("servers run in real time"), "{ended:?}");
     assert_eq!(folder.quipu("test --virtual -w echo --time-limit 1").code, Some(0));
 }
+
+#[test]
+fn explore_counts_the_runs_in_which_a_fault_occurred() {
+    let ended = Folder::new().quipu("explore -w echo --rate 1 --nemesis partition --seeds 20");
+    let line = ended.line("faults");
+    assert!(
+        line.starts_with("partition in 1") && line.ends_with("--strict guarantees a partition"),
+        "{line}"
+    );
+}

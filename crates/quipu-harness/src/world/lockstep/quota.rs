@@ -43,7 +43,7 @@ impl Quota {
         } else if self.bytes > BYTES_MAX {
             (format!("printed more than {} MiB", BYTES_MAX >> 20), "does it print in an endless loop?")
         } else if self.steps > STEPS_MAX {
-            (format!("woke up more than {STEPS_MAX} times"), "does it poll with a very short sleep?")
+            (format!("woke up more than {STEPS_MAX} times"), "is it flooded with messages, or does it poll?")
         } else {
             return None;
         };

@@ -6,11 +6,12 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run, Script, Workload};
 use quipu_harness::report::store::RunFolder;
 use quipu_harness::run::saved::{SavedRun, VERSION};
-use quipu_harness::run::world_seed;
+use quipu_harness::run::{simulate_watched, world_seed};
 
-use super::{ProgramFlags, Repeat, run_in_virtual_time};
+use super::{ProgramFlags, Repeat, Stop, with_progress};
 use crate::commands::report::{Finished, Labels, folder};
 use crate::exit::Exit;
+use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::test_flags::{Stock, as_typed, command_words};
 
@@ -55,7 +56,7 @@ impl Subject<'_> {
         let command = self.command("test", options);
         if !self.is_real_time() {
             let saved = self.saved(options.clone(), world_seed(options.seed), None)?;
-            return self.run_saved(saved, command, folder, repeat);
+            return self.run_saved(saved, command, folder, repeat, interrupt::flow);
         }
         let (run, checked) = self.program.run_real(options, &folder)?;
         Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: None, folder })
@@ -68,12 +69,18 @@ impl Subject<'_> {
         command: String,
         folder: RunFolder,
         repeat: Repeat,
+        stop: Stop,
     ) -> Result<Tested, Exit> {
         let options = &saved.options;
         let (run, checked) = if self.program.bin.is_some() {
-            self.program.run_virtual(&saved, repeat, &folder).map_err(|exit| with_command(exit, &command))?
+            let result = self.program.run_virtual(&saved, repeat, &folder, stop);
+            result.map_err(|exit| with_command(exit, &command))?
         } else {
-            run_in_virtual_time(options, &saved.plan(), saved.world_seed, &self.node.make(options.workload))?
+            let (plan, make) = (saved.plan(), self.node.make(options.workload));
+            with_progress(stop, |watch| {
+                simulate_watched(options, &plan, saved.world_seed, &make, true, watch)
+            })
+            .map_err(Exit::crash)?
         };
         Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: Some(saved), folder })
     }

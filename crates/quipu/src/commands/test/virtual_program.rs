@@ -1,5 +1,6 @@
 //! Runs of the user's program in virtual time: `--virtual`.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use quipu_harness::world::lockstep::{Program, Runtime};
 use quipu_harness::world::process::ProcessConfig;
 
 use super::program::{ProgramFlags, crash_with_logs};
-use super::words;
+use super::{Stop, with_progress};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{LiveLine, complain};
+use crate::terminal::complain;
 
 /// The default of `--step-timeout`, in seconds.
 const STEP_TIMEOUT: u64 = 10;
@@ -73,17 +74,12 @@ impl ProgramFlags {
         saved: &SavedRun,
         repeat: Repeat,
         folder: &RunFolder,
+        stop: Stop,
     ) -> Result<(Run, Checked), Exit> {
         let options = &saved.options;
         let directories = (folder.node_logs(), folder.node_files());
         let config = self.config(self.prepare()?.clone(), options, saved.world_seed, directories)?;
-        let mut line = LiveLine::new();
-        let mut watch = |progress: Progress<'_>| {
-            line.tell(|| words(&progress));
-            interrupt::flow()
-        };
-        let result = repeat.run(options, &saved.plan(), config, &mut watch);
-        line.finish();
+        let result = with_progress(stop, |watch| repeat.run(options, &saved.plan(), config, watch));
         let run = result.map_err(|error| match &error {
             ProgramError::Start(start) if start.is_usage() => Exit::usage(start),
             _ => crash_with_logs(&error, folder),
@@ -132,7 +128,7 @@ impl Repeat {
         options: &Options,
         plan: &Plan,
         config: ProcessConfig<Program>,
-        watch: &mut dyn FnMut(Progress<'_>) -> std::ops::ControlFlow<()>,
+        watch: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     ) -> Result<Run, ProgramError> {
         match self {
             Self::Once => run_once(options, plan, config, watch),
