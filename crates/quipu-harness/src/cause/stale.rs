@@ -44,7 +44,13 @@ impl<'a> Rests<'a> {
             let newest = Way::to(value, shown)?.take(latest)?;
             Some(Self { answers: vec![*exchange], newest, from_memory: false })
         };
-        during.iter().find_map(single).or_else(|| Self::sum(value, &during))
+        let (single, sum) = (during.iter().find_map(single), Self::sum(value, &during));
+        // One current key shows the whole sum if the other keys are read as 0, which may be stale.
+        let is_stale = |rests: &Self| rests.newest != value;
+        if sum.as_ref().is_some_and(is_stale) && !single.as_ref().is_some_and(is_stale) {
+            return sum;
+        }
+        single.or(sum)
     }
 
     /// The last answer before the read, if it shows the value, together with the key's newest value when the node

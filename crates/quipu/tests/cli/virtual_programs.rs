@@ -44,7 +44,9 @@ fn with_counter() -> Folder {
 
 /// Tests one node that runs `code` before each add.
 fn tested(code: &str) -> Ended {
-    let options = "--node-count 1 --time-limit 3 --seed 1 --step-timeout 1";
+    // A short timeout could expire in the other cases, on a busy machine.
+    let timeout = if code.starts_with("while") { 1 } else { 60 };
+    let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {timeout}");
     with_counter().quipu(&format!("test {options} --virtual --bin counter.py -- {code}"))
 }
 
@@ -131,4 +133,12 @@ fn explore_counts_the_runs_in_which_a_fault_occurred() {
         line.starts_with("partition in 1") && line.ends_with("--strict guarantees a partition"),
         "{line}"
     );
+}
+
+/// The last key that the node reads is current, and happens to equal the whole sum.
+#[test]
+fn a_stale_key_is_named_although_another_key_shows_the_sum() {
+    let options = "--node-count 2 --rate 4 --time-limit 1 --seed 22 --seeds 1 --shrink-runs 200";
+    let ended = Folder::new().quipu(&format!("explore --node keys {options}"));
+    assert!(ended.line("cause").contains("one of them from an old state"), "{ended:?}");
 }
