@@ -45,6 +45,7 @@ mod quick;
 mod readme;
 mod record;
 mod releases;
+mod runtimes;
 mod soak;
 mod steps;
 mod study;

@@ -12,7 +12,8 @@ use crate::checksums::Inputs;
 use crate::command::{cargo, cores, run};
 use crate::tools::Plan;
 use crate::{
-    binaries, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, soak, study, web,
+    binaries, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, runtimes, soak,
+    study, web,
 };
 
 /// The program that the step `build` makes.
@@ -67,12 +68,13 @@ const ALWAYS: [Step; 13] = [
 ];
 
 /// The additional steps of `--all`, for releases. Each takes minutes.
-const RELEASE: [Step; 13] = [
+const RELEASE: [Step; 14] = [
     step(
         "lessons",
         "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
         lessons::check,
     ),
+    step("runtimes", "Run a Go and a Rust program in virtual time; needs Go", runtimes::check),
     step("study", "Compare docs/compare with the report of `quipu compare`", study::check),
     step("clippy", "Clippy on all targets with all features", clippy),
     step("docs", "cargo doc on all crates, with warnings denied; `promises` covers the public ones", docs),
