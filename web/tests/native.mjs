@@ -44,7 +44,7 @@ export async function compare(test) {
       const out = join(folder, builtin);
       const words = ["test", "-w", workload, "--node", builtin, "--node-count", "3", "--rate", "20", "--time-limit", "5", "--seed", "3"];
       const printed = run([...words, "--out", out, ...(nemesis.length > 0 ? ["--nemesis", nemesis.join()] : [])]);
-      const labels = { command: printed.match(/^again +(.*)$/m)[1], files: ["results.json", "history.jsonl", "messages.jsonl", "node-logs/"] };
+      const labels = { command: printed.match(/^again +(.*)$/m)[1], files: ["results.json", "results.edn", "history.jsonl", "messages.jsonl", "node-logs/"] };
       const report = await test({ builtin }, { workload, nemesis, nodeCount: 3, rate: 20, timeLimit: 5, seed: 3 }, labels);
       const results = JSON.parse(readFileSync(join(out, "results.json"), "utf8"));
       // The committed page may lack options that are newer. All of them have their defaults here.
