@@ -83,8 +83,8 @@ test("a lock and lamps are refused in plain words while their site cannot be rea
   await page.goto(address);
   await press(page, "Take the lock in Tokyo");
   await press(page, "Release the lock in Tokyo");
-  await press(page, "Cut the link between Paris and Tokyo");
-  await press(page, "Cut the link between Tokyo and Oslo");
+  await press(page, "Up click to cut the link between Paris and Tokyo");
+  await press(page, "Up click to cut the link between Tokyo and Oslo");
   await page.getByRole("status").getByText("Tokyo is cut off").waitFor();
   await press(page, "Take the lock in Tokyo");
   // Tokyo notices the cut a moment later. Until then, it asks Paris, and gets no answer.
@@ -127,7 +127,7 @@ test("a page that nobody sees receives nothing, and shows the present state late
 test("with all sites stopped, none decides about the lock", settings, async () => {
   const page = await browser.reader();
   await page.goto(address);
-  await press(page, "Cut the link between Paris and Tokyo");
+  await press(page, "Up click to cut the link between Paris and Tokyo");
   await page.getByText("Tokyo cannot ask, because the link is cut").waitFor();
   await press(page, "Heal all links");
   for (const site of ["Paris", "Tokyo", "Oslo"]) await press(page, `Stop the server in ${site}`);

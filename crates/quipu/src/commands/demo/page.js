@@ -257,7 +257,7 @@ const links = LINKS.map((link) => {
   // A label on a link reads as its state, so the state comes first and the action second.
   const [status, action] = [h("b", {}), h("small", {})];
   const toggle = () => { if (state) void setCut(link, !isCut(state, link)); };
-  const button = h("button", { type: "button", class: "link", click: toggle }, status, action);
+  const button = h("button", { type: "button", class: "link", click: toggle }, status, " ", action);
   button.style.left = `${(100 * (link[0] + link[1] + 1)) / 6}%`;
   button.classList.toggle("far", link[1] - link[0] > 1);
   map.append(button);
@@ -287,7 +287,7 @@ function showMap(state) {
     button.classList.toggle("cut", cut);
     write(status, cut ? "Cut" : isOff ? "Down" : "Up");
     write(action, cut ? "click to heal" : "click to cut");
-    button.setAttribute("aria-label", `${cut ? "Heal" : "Cut"} the link between ${one} and ${other}`);
+    button.setAttribute("aria-label", `${button.textContent} the link between ${one} and ${other}`);
   }
   nodes.forEach(({ node, note }, site) => {
     const { phase, name, home } = state.sites[site];
