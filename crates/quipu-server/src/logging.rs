@@ -108,7 +108,6 @@ impl Logger {
         self.latest.get(place).is_some_and(|latest| latest == state)
     }
 
-    /// Returns the latest state of the link to this site.
     pub(crate) fn latest(&self, place: &str) -> Option<&str> {
         self.latest.get(place).map(String::as_str)
     }

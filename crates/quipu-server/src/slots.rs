@@ -25,17 +25,14 @@ impl Range {
         first..=end - 1
     }
 
-    /// Returns all ranges of the cluster.
     pub(crate) fn all(self) -> impl Iterator<Item = Self> {
         (0..self.count).map(move |number| Self { number, ..self })
     }
 
-    /// Returns true if all keys belong to the range.
     pub(crate) fn holds<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> bool {
         keys.into_iter().all(|key| self.of_slot(slot(key)) == self)
     }
 
-    /// Returns the range that a slot belongs to.
     pub(crate) fn of_slot(self, slot: u16) -> Self {
         let number = u32::from(slot) * u32::from(self.count) / u32::from(SLOTS);
         Self { number: u16::try_from(number).unwrap_or(self.count), ..self }

@@ -123,7 +123,6 @@ impl Host {
         out
     }
 
-    /// Takes a step, and saves the snapshot that it begins.
     pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
         let mut out = self.step(input);
         while self.is_snapshotting() {
@@ -135,7 +134,6 @@ impl Host {
         out
     }
 
-    /// Returns the messages for a link with this much room.
     pub(crate) fn send(&mut self, to: &str, room: usize) -> Vec<Vec<u8>> {
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message),
@@ -202,7 +200,6 @@ pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
     store.take_frames().collect()
 }
 
-/// Returns the task of one command.
 pub(crate) fn task(line: &str) -> Task {
     let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
     Task { key: args[1].clone(), commands: vec![args], ..Task::default() }

@@ -113,12 +113,10 @@ impl Number {
         Some(self.plus(other)).filter(Self::is_in_range)
     }
 
-    /// Returns true if there are no decimal places.
     pub(crate) fn is_whole(&self) -> bool {
         self.units().map_or_else(|| self.to_big() % ONE == BigInt::ZERO, |units| units % ONE == 0)
     }
 
-    /// Returns the number if it is an integer of 64 bits.
     pub(crate) fn as_integer(&self) -> Option<i64> {
         let units = self.units()?;
         // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
@@ -181,13 +179,11 @@ impl Number {
         self.units().is_some() || (self.to_big() / ONE).bits() <= BITS
     }
 
-    /// Appends the encoded number.
     pub(crate) fn pack(&self, bytes: &mut Vec<u8>) {
         let packed = postcard::to_extend(self, std::mem::take(bytes));
         *bytes = packed.expect("a number has no part that cannot be encoded");
     }
 
-    /// Takes an encoded number from the beginning of the bytes.
     pub(crate) fn unpack(bytes: &mut &[u8]) -> Self {
         let (number, rest) = postcard::take_from_bytes(bytes).unwrap_or((Self::ZERO, &[]));
         *bytes = rest;
@@ -227,7 +223,6 @@ fn split(text: &str, markers: [char; 2]) -> Option<(&str, &str, i32)> {
     (!whole.is_empty() || !fraction.is_empty()).then_some((whole, fraction, exponent))
 }
 
-/// Parses a decimal without a sign.
 fn parse_decimal(text: &str) -> Option<Number> {
     let (whole, fraction, exponent) = split(text, ['e', 'E'])?;
     let digits = || whole.bytes().chain(fraction.bytes());
@@ -264,7 +259,6 @@ const fn inverse(odd: u64) -> u64 {
     inverse
 }
 
-/// Converts a number of digits.
 fn count(digits: usize) -> i64 {
     i64::try_from(digits).unwrap_or(i64::MAX)
 }

@@ -23,12 +23,10 @@ pub(crate) fn pair() -> [Store; 2] {
     ["paris", "tokyo"].map(|name| store(name, 1))
 }
 
-/// Returns the reply to a command.
 pub(crate) fn call(store: &mut Store, args: &[&[u8]]) -> Reply {
     call_in(store, Database::STORED, args)
 }
 
-/// Returns the reply to a command in a database.
 pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
     execute(store, database, args, &mut replies);
@@ -53,7 +51,6 @@ pub(crate) fn bulk(text: &str) -> Reply {
     Reply::Bulk(text.into())
 }
 
-/// Takes the new frames of a store.
 pub(crate) fn frames_of(store: &mut Store) -> Vec<Frame> {
     store.take_frames().collect()
 }
@@ -76,7 +73,6 @@ pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
     from.take_frames().map(|frame| to.receive(&frame.bytes).unwrap()).collect()
 }
 
-/// Returns a new incarnation with the content of a store.
 pub(crate) fn restored(store: &Store, name: &str, incarnation: u64) -> Store {
     let mut new = Store::restore(id(name, incarnation), 7, &store.snapshot_head()).unwrap();
     for chunk in store.chunks(1000) {

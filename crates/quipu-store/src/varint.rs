@@ -1,6 +1,5 @@
 //! Numbers of variable length: one byte for each 7 bits.
 
-/// Appends a number.
 pub(crate) fn write(bytes: &mut Vec<u8>, mut number: u64) {
     while number > 127 {
         bytes.push((number & 127) as u8 | 128);

@@ -32,7 +32,6 @@ fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<S
     if errors.is_empty() { Ok(users) } else { Err(errors.concat()) }
 }
 
-/// Returns the text of a file, and its users.
 pub(crate) fn read(
     catalog: &'static Catalog,
     path: &Path,

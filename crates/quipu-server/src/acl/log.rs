@@ -67,7 +67,6 @@ impl DenialLog {
         self.entries.truncate(self.max_len);
     }
 
-    /// Writes the newest entries.
     pub(crate) fn show(&self, max: usize, now: u64, out: &mut dyn Output) {
         out.array(max.min(self.entries.len()));
         for entry in self.entries.iter().take(max) {

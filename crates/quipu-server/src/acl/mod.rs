@@ -82,7 +82,6 @@ impl Acl {
         self.read != Some(revision(store))
     }
 
-    /// Reads the users from a store.
     pub(crate) fn read(&mut self, store: &Store, config: &Config) {
         let catalog = self.catalog();
         let stored = store.reserved_pairs().filter_map(|(field, rules)| {
@@ -140,7 +139,6 @@ impl Users {
         self.get(DEFAULT).is_some_and(User::is_open)
     }
 
-    /// Returns true if the password is that of the user.
     pub(crate) fn accept(&self, name: &[u8], password: &[u8]) -> bool {
         let user = std::str::from_utf8(name).ok().and_then(|name| self.get(name));
         user.is_some_and(|user| user.accepts(password))
@@ -210,7 +208,6 @@ fn revision(store: &Store) -> (ReplicaId, u64) {
     (store.id(), store.watches.changes_of(RESERVED))
 }
 
-/// Stores a user for all sites, or removes it.
 pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {
     let rules = user.map(User::to_rules);
     quipu_store::set_shared(store, &[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));

@@ -99,12 +99,10 @@ impl Attempt<'_> {
 }
 
 impl Selector {
-    /// Allows nothing.
     pub(super) fn none() -> Self {
         Self { commands: CommandSet::NONE, keys: Some(Vec::new()), channels: Some(Vec::new()), ..Self::all() }
     }
 
-    /// Allows everything.
     pub(super) const fn all() -> Self {
         Self { commands: CommandSet::ALL, arguments: SmallMap::new(), keys: None, channels: None }
     }
@@ -132,7 +130,6 @@ impl Selector {
         self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(fits))
     }
 
-    /// Returns true if all keys can be read.
     pub(super) fn reads_all(&self) -> bool {
         let is_all = |(pattern, allowed): &(String, u8)| pattern == "*" && allowed & READ > 0;
         self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(is_all))

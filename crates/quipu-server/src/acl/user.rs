@@ -25,7 +25,6 @@ pub(crate) struct User {
     selectors: Vec<Selector>,
 }
 
-/// Returns the hash under which a password is stored.
 pub(super) fn hash(password: &[u8]) -> String {
     hex(&Sha256::digest(password))
 }
@@ -68,12 +67,10 @@ impl User {
         self.is_on && self.needs_no_password
     }
 
-    /// Returns true if nothing is forbidden.
     pub(super) fn is_unlimited(&self) -> bool {
         self.selectors.contains(&Selector::all())
     }
 
-    /// Returns true if a client can log in with this password.
     pub(super) fn accepts(&self, password: &[u8]) -> bool {
         let given = hash(password);
         // The time depends on the hashes, which tell nothing about the password.
@@ -156,7 +153,6 @@ impl User {
         [Some(if self.is_on { "on" } else { "off" }), password, self.payload].into_iter().flatten().collect()
     }
 
-    /// Returns the hashes of the passwords.
     pub(crate) fn passwords(&self) -> &[String] {
         &self.passwords
     }
@@ -172,12 +168,10 @@ impl User {
         })
     }
 
-    /// Returns true if the user may subscribe to a channel, or to a pattern.
     pub(crate) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         self.selectors.iter().any(|selector| selector.allows_channel(name, is_pattern))
     }
 
-    /// Returns the rules that make this user from a new one.
     pub(super) fn to_rules(&self) -> String {
         let mut rules: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
         rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));

@@ -353,7 +353,6 @@ impl<'a> Connection<'a> {
         Ok(client.set_block(Block::None))
     }
 
-    /// Sends a file after the replies.
     async fn send_file(&mut self, mut file: File) -> io::Result<()> {
         loop {
             self.outgoing.take(&mut self.session.out().bytes);
@@ -422,7 +421,6 @@ impl InputBuffer<'_> {
         self.read_ahead(MAX_READ_AHEAD).await.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// Removes the executed bytes.
     fn remove(&mut self, length: usize) {
         self.bytes.drain(..length);
         self.bytes.shrink_to(MAX_READ_AHEAD);

@@ -21,7 +21,6 @@ pub(crate) struct Routed<'a> {
     pub(super) args: &'a [&'a [u8]],
 }
 
-/// Returns the range in which a command runs.
 #[inline]
 pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -> u16 {
     let first = server.shards.first().range();

@@ -115,7 +115,6 @@ impl Session {
         &self.client
     }
 
-    /// Returns the buffer for replies.
     pub(crate) const fn out(&mut self) -> &mut Writer {
         &mut self.out
     }
@@ -213,7 +212,6 @@ impl Session {
         self.stop = Some(Stop::Close);
     }
 
-    /// Begins to queue commands.
     pub(super) fn open_transaction(&mut self) {
         self.transaction.open();
         self.show_state();
@@ -248,7 +246,6 @@ impl Session {
         self.show_state();
     }
 
-    /// Adds a subscription, and confirms it.
     pub(super) fn subscribe(
         &mut self,
         shard: &mut Shard,
@@ -468,7 +465,6 @@ impl Session {
         }
     }
 
-    /// Waits for the next message that is not a reply.
     pub(super) async fn next_message(&mut self) -> Option<Push> {
         self.messages.recv().await
     }
@@ -491,7 +487,6 @@ impl Session {
         }
     }
 
-    /// Writes a message that is not a reply.
     fn deliver(&mut self, message: &Push) {
         self.client.buffers.remove_message(message.size());
         match message {

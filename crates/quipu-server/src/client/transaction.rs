@@ -45,7 +45,6 @@ struct Watched {
 }
 
 impl Transaction {
-    /// Begins to queue commands.
     pub(super) fn open(&mut self) {
         self.stage = TransactionStage::Queueing(Vec::new());
     }
@@ -73,12 +72,10 @@ impl Transaction {
         matches!(self.stage, TransactionStage::Running)
     }
 
-    /// Returns the number of queued commands, if a transaction is open.
     pub(super) fn queued(&self) -> Option<usize> {
         self.is_open().then(|| self.commands().len())
     }
 
-    /// Returns the queued commands.
     pub(super) fn commands(&self) -> std::slice::Iter<'_, Queued> {
         if let TransactionStage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
     }
@@ -108,7 +105,6 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns the approximate memory of the transaction.
     pub(super) const fn bytes(&self) -> usize {
         self.queued_bytes + self.watched_bytes
     }
@@ -145,12 +141,10 @@ impl Transaction {
         }
     }
 
-    /// Returns true if keys of another range are watched.
     pub(super) const fn watches_beside(&self, range: u16) -> bool {
         !self.watched.is_empty() && self.range != range
     }
 
-    /// Returns true if a watched key was changed or has expired.
     pub(super) fn has_changed_key(&self, store: &Store) -> bool {
         self.watched.iter().any(|Watched { key, changes, was_there }| {
             store.watches.changes_of(key) != *changes || *was_there && !store.has(key)

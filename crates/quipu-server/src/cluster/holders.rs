@@ -51,7 +51,6 @@ impl Holders {
         ordered::sort_by_key(&mut self.0, place);
     }
 
-    /// Forgets the servers that were silent since a time.
     pub(crate) fn forget_silent(&mut self, since: u64) {
         self.0.retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
     }
@@ -65,7 +64,6 @@ impl Holders {
         self.0.iter().map(|known| &known.holder)
     }
 
-    /// Returns the servers that hold a range.
     pub(crate) fn holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
         self.all().filter(move |holder| holder.ranges.contains(&range))
     }

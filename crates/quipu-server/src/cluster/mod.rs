@@ -147,7 +147,6 @@ impl Ranges {
         self.leaving.iter().all(|range| self.other_holder(*range).is_some())
     }
 
-    /// Returns the ranges that this server should hold.
     pub(crate) const fn wanted(&self) -> &BTreeSet<u16> {
         &self.wanted
     }
@@ -172,12 +171,10 @@ impl Ranges {
         Ok(())
     }
 
-    /// Stops trying to take a range.
     pub(crate) fn cancel(&mut self, range: u16) {
         self.wanted.remove(&range);
     }
 
-    /// Returns the range that this server is releasing.
     pub(crate) const fn releasing(&self) -> Option<u16> {
         self.releasing
     }
@@ -186,7 +183,6 @@ impl Ranges {
         self.map.all().any(|holder| holder.address() == address)
     }
 
-    /// Returns another server that holds a range.
     pub(crate) fn other_holder(&self, range: u16) -> Option<&Holder> {
         self.map.holders(range).find(|holder| holder.address() != self.me.address())
     }

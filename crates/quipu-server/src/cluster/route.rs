@@ -48,7 +48,6 @@ impl Ranges {
         }
     }
 
-    /// Returns each range that is served, with its servers.
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
         let nodes =
             |range| self.map.holders(range).map(|holder| self.node(holder, client)).collect::<Vec<_>>();

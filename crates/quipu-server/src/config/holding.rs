@@ -35,7 +35,6 @@ impl Holding {
         }
     }
 
-    /// Saves the ranges of this process.
     pub(crate) fn save(&self, data: &Path, held: &[u16]) -> io::Result<()> {
         let path = path(data, self.place);
         let new = path.with_extension("new");

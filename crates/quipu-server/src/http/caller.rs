@@ -49,13 +49,11 @@ impl CallerHandle {
         self.0.send(job).map(|_| result)
     }
 
-    /// Executes encoded commands.
     pub(super) async fn run(&self, input: Vec<u8>) -> Vec<Reply> {
         let replies = self.submit(async move |caller| caller.run(input).await).await;
         read_replies(&replies.await.unwrap_or_default())
     }
 
-    /// Calls a function with the server.
     pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
         let result = self.submit(async move |caller| query(&mut caller.server.borrow_mut())).await;
         result.await.unwrap_or_default()

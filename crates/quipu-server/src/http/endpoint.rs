@@ -225,12 +225,10 @@ fn query(uri: &Uri) -> Value {
     Value::Object(map)
 }
 
-/// Decodes percent-encoded bytes.
 fn decode(text: &str) -> Vec<u8> {
     percent_decode_str(text).collect()
 }
 
-/// Returns the router for all endpoints.
 pub(super) fn router(endpoints: &[Endpoint]) -> Router {
     let mut router = Router::new();
     for endpoint in endpoints {

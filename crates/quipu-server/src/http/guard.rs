@@ -93,7 +93,6 @@ impl Rules {
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
     }
 
-    /// Adds the headers that all responses have.
     pub(super) fn add_headers(&self, origin: Option<HeaderValue>, headers: &mut HeaderMap) {
         let mut add = |(name, value): &(HeaderName, &'static str)| {
             headers.insert(name, HeaderValue::from_static(value));

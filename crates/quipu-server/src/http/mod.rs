@@ -67,7 +67,6 @@ pub(crate) struct HttpListener {
     rules: Rules,
 }
 
-/// Returns all endpoints.
 fn endpoints() -> Vec<Endpoint> {
     let mut all = data_types::endpoints();
     all.extend([commands::endpoint(), events::endpoint(), openapi::endpoint()]);
@@ -101,7 +100,6 @@ pub(crate) async fn listen(
 }
 
 impl HttpListener {
-    /// Accepts connections forever.
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let this = Rc::new(self);
         loop {
@@ -115,7 +113,6 @@ impl HttpListener {
         }
     }
 
-    /// Serves one connection until it ends.
     async fn serve(self: Rc<Self>, server: ServerHandle, socket: TcpStream, client: Rc<Client>) {
         let acceptor = server.borrow().certificates.acceptor();
         let is_encrypted = server.borrow().global.config.has_only_tls();
@@ -143,7 +140,6 @@ impl HttpListener {
         caller.session.close(&mut caller.server.borrow_mut());
     }
 
-    /// Responds to one request.
     async fn respond(
         self: Rc<Self>,
         request: hyper::Request<Incoming>,

@@ -106,7 +106,6 @@ fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
     holding.save(&config.data, held).map_err(|error| StartError::Data(config.data.clone(), error))
 }
 
-/// Adds the shard of a range.
 fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let server = &mut *server.borrow_mut();
     let Global { config, logger, .. } = &server.global;

@@ -128,7 +128,6 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     server.load_new_users(opened.range).map_err(StartError::Users)
 }
 
-/// Returns the settings of the site.
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
     Settings {

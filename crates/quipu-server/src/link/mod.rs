@@ -87,7 +87,6 @@ impl Links {
         }
     }
 
-    /// Applies the timeouts and limits of all links.
     pub(crate) fn tick(&mut self, logger: &Logger) {
         let now = steady();
         for (name, link) in &mut self.active {

@@ -54,7 +54,6 @@ impl SendQueues {
         queue.messages.push_back(message);
     }
 
-    /// Returns true if messages of a class wait to be sent.
     pub(crate) fn has(&self, class: Class) -> bool {
         !self.by_class[class as usize].messages.is_empty()
     }

@@ -262,7 +262,6 @@ impl Link {
         self.queues.undelivered().filter(|message| is_published(message)).count()
     }
 
-    /// Returns the number of bytes that may be sent now.
     pub(crate) fn room(&mut self, now: u64) -> usize {
         if self.has_signals { self.window.room(now) } else { usize::MAX }
     }

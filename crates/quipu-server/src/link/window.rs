@@ -41,7 +41,6 @@ impl Window {
         now.saturating_sub(self.last_progress)
     }
 
-    /// Returns the number of bytes that may be sent now.
     pub(crate) fn room(&mut self, now: u64) -> usize {
         self.trim(now);
         let delivered = self.history.front().map_or(0, |(_, before)| self.acked - before);

@@ -136,12 +136,10 @@ impl CommandStats {
         }
     }
 
-    /// Returns all commands that were called.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &Calls> {
         self.commands.iter().flatten().map(|calls| &**calls)
     }
 
-    /// Returns the number of errors.
     pub(crate) fn errors(&self) -> u64 {
         self.errors.values().sum()
     }

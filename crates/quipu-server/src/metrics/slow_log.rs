@@ -84,7 +84,6 @@ impl SlowLog {
         self.entries.clear();
     }
 
-    /// Writes the newest entries.
     pub(crate) fn show(&self, max: usize, out: &mut dyn Output) {
         out.array(max.min(self.entries.len()));
         for entry in self.entries.iter().take(max) {

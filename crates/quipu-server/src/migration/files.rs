@@ -186,7 +186,6 @@ impl Dataset<'_, '_> {
         Ok(())
     }
 
-    /// Imports an RDB file, and returns the input after it.
     fn read_snapshot<R: Read>(&mut self, path: &Path, input: Input<R>) -> ImportStep<Input<R>> {
         let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
         let mut reader = Reader::new(input).map_err(failed)?;
@@ -200,7 +199,6 @@ impl Dataset<'_, '_> {
         Ok(reader.into_input())
     }
 
-    /// Sends the content of the scratch store to the server.
     fn send_result(&mut self, scratch: Import) -> ImportStep {
         let Some(file) = self.import.absorb(scratch)? else { return Ok(()) };
         self.read_snapshot(Path::new("the result of the commands"), Input::new(file)).map(drop)

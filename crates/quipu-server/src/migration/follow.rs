@@ -214,7 +214,6 @@ impl FollowProgress {
         self.state().is_stopped
     }
 
-    /// Returns true if the thread is to end.
     fn is_over(&self) -> bool {
         self.is_stopped() || self.state().has_failed
     }
@@ -428,7 +427,6 @@ impl Follower {
         self.execute(import, &mut input)
     }
 
-    /// Imports a snapshot of the Redis.
     fn full_sync(&self, import: &mut Import, mut input: LinkInput) -> Result<LinkInput, LinkEnd> {
         let is_again = self.progress.state().replication_id.is_some() || import.summary().keys > 0;
         if is_again && self.progress.state().has_writes {

@@ -242,13 +242,11 @@ impl Import {
         &self.summary
     }
 
-    /// Waits for all replies.
     pub(super) fn finish(&mut self) -> Result<(), ImportError> {
         while self.receive()? {}
         Ok(())
     }
 
-    /// Sends a command, and waits for its reply.
     fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
         self.send(args, Awaited::Query)?;
         self.finish()?;
@@ -489,7 +487,6 @@ impl Import {
         self.summary.leave_out(reason, name, 1);
     }
 
-    /// Sends a command for a database.
     fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         if !self.is_replaying {
             return self.send_plain(database, args, kind);
@@ -533,7 +530,6 @@ impl Import {
         self.count_reply(kind, reply).map(|()| true)
     }
 
-    /// Counts the result of a command.
     fn count_reply(&mut self, kind: Awaited, reply: Reply) -> Result<(), ImportError> {
         match (kind, &reply) {
             (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {

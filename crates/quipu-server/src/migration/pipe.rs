@@ -37,7 +37,6 @@ impl Pipe {
         write_command(&mut self.commands, args)
     }
 
-    /// Reads the next reply.
     pub(super) fn receive(&mut self) -> io::Result<Reply> {
         self.commands.flush()?;
         // An alert has no line.

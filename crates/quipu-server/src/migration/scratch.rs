@@ -99,7 +99,6 @@ impl Scratch {
         self.replies.pop_front().unwrap_or(Reply::Null)
     }
 
-    /// Returns the content as an RDB file.
     pub(super) fn into_file(mut self) -> io::Result<impl Read> {
         self.store.begin_save();
         let mut head = Vec::new();

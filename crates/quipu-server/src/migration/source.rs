@@ -29,7 +29,6 @@ impl Source {
         Ok(stream)
     }
 
-    /// Authenticates, if there is a password.
     pub(super) fn log_in(&self, input: &mut Input<impl Read>, output: &mut TcpStream) -> Result<(), String> {
         if self.password.is_empty() {
             return Ok(());

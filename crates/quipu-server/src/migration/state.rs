@@ -43,7 +43,6 @@ pub(crate) struct Migration {
 }
 
 impl Migration {
-    /// Returns the Redis that this site follows.
     #[inline]
     pub(crate) const fn following(&self) -> Option<&Following> {
         self.following.as_ref()

@@ -60,7 +60,6 @@ impl Summary {
         }
     }
 
-    /// Returns the number of keys and commands that are left out.
     pub(super) fn total_left_out(&self) -> u64 {
         self.left_out.values().map(|left_out| left_out.count).sum()
     }

@@ -83,7 +83,6 @@ struct Listing {
 }
 
 impl Bucket {
-    /// Opens the bucket, and creates it if necessary.
     pub(crate) async fn open(
         context: &Context,
         traffic: &Rc<Traffic>,

@@ -80,7 +80,6 @@ impl Consumer {
         self.position
     }
 
-    /// Waits for the next messages.
     pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, NatsError> {
         let mut batch = Vec::new();
         while batch.is_empty() {

@@ -294,7 +294,6 @@ impl Engine {
         self.directory.as_ref()
     }
 
-    /// Waits until the connection is lost.
     pub(crate) async fn lost(&self) -> NatsError {
         let mut events = self.events.clone();
         let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());

@@ -36,7 +36,6 @@ impl fmt::Display for NatsError {
     }
 }
 
-/// Returns an error with its cause.
 pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> NatsError {
     move |error| describe(what, &error)
 }

@@ -69,7 +69,6 @@ impl NatsSession {
         self.backs_off.set(backs_off);
     }
 
-    /// Waits until the session is over.
     pub(crate) async fn ended(&self) {
         if !self.is_over() {
             self.end.notified().await;

@@ -62,7 +62,6 @@ impl Traffic {
         self.wait(async { request.await.map_err(failed(what)) }).await
     }
 
-    /// Returns the last message of a subject, if it has one.
     pub(crate) async fn last_message(
         &self,
         stream: &Stream<()>,

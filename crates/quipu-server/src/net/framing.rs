@@ -76,7 +76,6 @@ pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -
     })
 }
 
-/// Returns the error for a message that cannot be decoded.
 pub(crate) fn damaged() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
 }

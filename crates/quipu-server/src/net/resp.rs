@@ -242,7 +242,6 @@ fn inline_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// Writes a command as a client does.
 pub(crate) fn write_command(out: &mut impl Write, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
     write!(out, "*{}\r\n", args.len())?;
     args.iter().map(AsRef::as_ref).try_for_each(|arg| {
@@ -252,7 +251,6 @@ pub(crate) fn write_command(out: &mut impl Write, args: &[impl AsRef<[u8]>]) -> 
     })
 }
 
-/// Returns the encoding of a command.
 pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_command(&mut bytes, args).expect("a vector accepts all bytes");
@@ -265,7 +263,6 @@ pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
     Some(digit(high)? << 4 | digit(low)?)
 }
 
-/// Returns the hexadecimal digits of bytes.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()

@@ -50,7 +50,6 @@ pub(crate) enum WriteEnd {
 /// The time in which a new connection must begin its TLS handshake. After that, it counts as plain.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Waits for the next connection.
 pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
@@ -75,7 +74,6 @@ pub(crate) async fn open(
     }
 }
 
-/// Splits a plain connection.
 pub(crate) fn plain(socket: TcpStream) -> (ReadEnd, WriteEnd) {
     let (reader, writer) = socket.into_split();
     (ReadEnd::Plain(reader), WriteEnd::Plain(writer))
@@ -86,7 +84,6 @@ async fn is_encrypted(socket: &TcpStream) -> bool {
     matches!(timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await, Ok(Ok(1))) && first[0] == HANDSHAKE
 }
 
-/// Splits an encrypted connection.
 pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, WriteEnd)> {
     let label = b"EXPORTER-quipu-link";
     let binding = match &stream {
@@ -100,7 +97,6 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
 }
 
 impl ReadEnd {
-    /// Returns the encrypted connection, if it is one.
     pub(crate) const fn session(&self) -> Option<&TlsSession> {
         match self {
             Self::Plain(_) | Self::Quiet => None,

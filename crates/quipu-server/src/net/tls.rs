@@ -35,7 +35,6 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the files.
     pub(crate) fn load(tls: &Tls) -> Result<Self, String> {
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
@@ -58,7 +57,6 @@ impl Certificates {
         Ok(Self { acceptor, connector })
     }
 
-    /// Returns the acceptor of encrypted connections, if there is a certificate.
     pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
         self.acceptor.clone()
     }

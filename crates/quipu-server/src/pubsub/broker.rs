@@ -51,7 +51,6 @@ impl Broker {
         self.events.set(flags)
     }
 
-    /// Adds a route to a server, unless there is one.
     pub(crate) fn add_route(&mut self, address: String) {
         if self.routes.iter().all(|route| route.address != address) {
             let route = Rc::new(Route { address, feed: Feed::default() });
@@ -84,12 +83,10 @@ impl Broker {
         self.congestion.update(None, pressure);
     }
 
-    /// Notes the backpressure of a shard's queues.
     pub(crate) fn note_pressure(&mut self, range: u16, pressure: Pressure) {
         self.congestion.update(Some(range), pressure);
     }
 
-    /// Returns the publisher of a store's keyspace events.
     pub(crate) const fn notifier<'a>(&'a self, store: &'a mut Store) -> Notifier<'a> {
         Notifier::new(&self.events, &self.channels, store)
     }

@@ -106,7 +106,6 @@ impl Channels {
         }
     }
 
-    /// Delivers a message of another server's feed.
     pub(crate) fn receive_from_feed(&self, message: &[u8]) {
         match Message::decode(message) {
             Some(Message::Published { channel, payload }) => _ = self.publish(channel, payload),
@@ -156,7 +155,6 @@ impl Channels {
         })
     }
 
-    /// Returns the number of subscribers of a channel or pattern.
     pub(crate) fn subscribers_of(&self, is_pattern: bool, name: &[u8]) -> usize {
         self.tables[usize::from(is_pattern)].get(name).map_or(0, Vec::len)
     }
@@ -189,12 +187,10 @@ impl Subscriptions {
         self.bytes == 0
     }
 
-    /// Returns the approximate memory of all subscriptions.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Returns the numbers of channels and of patterns.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.names[0].len(), self.names[1].len())
     }
@@ -242,7 +238,6 @@ impl Subscriptions {
         was_there
     }
 
-    /// Returns all channels, or all patterns.
     pub(crate) fn list(&self, is_pattern: bool) -> Vec<Vec<u8>> {
         self.names[usize::from(is_pattern)].iter().cloned().collect()
     }

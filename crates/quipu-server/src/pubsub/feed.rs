@@ -79,7 +79,6 @@ impl Feed {
         Some(message)
     }
 
-    /// Accounts for a message that may not have arrived.
     pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self.missed.borrow_mut().note_undelivered(message, steady()).is_some();
 
@@ -97,12 +96,10 @@ impl Feed {
         }
     }
 
-    /// Notes whether a receiver is known to listen.
     pub(crate) fn set_has_receiver(&self, has_receiver: bool) {
         self.lacks_receiver.set(!has_receiver);
     }
 
-    /// Notes that there is a connection.
     pub(crate) fn resume(&self) {
         self.is_stalled.set(false);
     }
@@ -116,7 +113,6 @@ impl Feed {
         self.messages.borrow().len()
     }
 
-    /// Returns true if there is nothing to send or to acknowledge.
     pub(crate) fn is_idle(&self) -> bool {
         self.len() == 0 && self.missed.borrow().is_empty()
     }

@@ -62,7 +62,6 @@ impl Missed {
     }
 }
 
-/// Returns true if an encoded message was published by a client.
 pub(crate) fn is_published(message: &[u8]) -> bool {
     matches!(Message::decode(message), Some(Message::Published { .. }))
 }

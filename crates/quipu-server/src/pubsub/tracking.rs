@@ -86,7 +86,6 @@ impl Tracking {
         client.describe(now, &mode.map(TrackingMode::flags).unwrap_or_default(), redirect(mode))
     }
 
-    /// Returns true if any client uses tracking.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         !self.clients.is_empty()
@@ -115,7 +114,6 @@ impl Tracking {
         keys.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Returns the options of a client that uses tracking.
     pub(crate) fn mode(&self, client: u64) -> Option<&TrackingMode> {
         self.clients.get(&client)
     }
@@ -151,7 +149,6 @@ impl Tracking {
         }
     }
 
-    /// Notes the keys that a client reads.
     pub(crate) fn note_reads(
         &self,
         store: &mut Store,
@@ -193,7 +190,6 @@ impl Tracking {
         }
     }
 
-    /// Invalidates all keys for all clients.
     pub(crate) fn invalidate_all(&mut self, clients: &Clients) {
         self.changed.clear();
         let ids: Vec<u64> = self.clients.keys().copied().collect();

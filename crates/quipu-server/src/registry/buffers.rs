@@ -133,7 +133,6 @@ impl Budget {
         self.total.get() as u64
     }
 
-    /// Returns the limit of all buffers together.
     pub(super) fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
             MaxTotal::Bytes(bytes) => bytes,
@@ -146,7 +145,6 @@ impl Budget {
     }
 }
 
-/// Returns a setting, or its default if it is 0.
 fn or(setting: u64, default: impl FnOnce() -> u64) -> u64 {
     if setting > 0 { setting } else { default() }
 }

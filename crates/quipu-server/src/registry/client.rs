@@ -98,7 +98,6 @@ impl Client {
         self.state.get().names + self.state.get().patterns > 0
     }
 
-    /// Returns the name of the client's latest command.
     pub(crate) const fn command(&self) -> &'static str {
         self.last_command.get()
     }
@@ -145,7 +144,6 @@ impl Client {
         self.buffers.reply_limit(self.is_subscriber(), max_memory)
     }
 
-    /// Creates the queue of messages to a new client.
     pub(crate) fn open_queue(&self) -> UnboundedReceiver<Push> {
         let (sender, receiver) = unbounded_channel();
         self.messages.get_or_init(|| sender);
@@ -199,7 +197,6 @@ impl Client {
         self.kill();
     }
 
-    /// Returns true while the client queues the commands of a transaction.
     pub(crate) const fn is_in_transaction(&self) -> bool {
         self.state.get().queued.is_some()
     }

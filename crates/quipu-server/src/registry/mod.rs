@@ -58,7 +58,6 @@ impl Clients {
         self.by_id.len()
     }
 
-    /// Returns the id of the newest client.
     pub(crate) const fn last_id(&self) -> u64 {
         self.last_id
     }
@@ -102,7 +101,6 @@ impl Clients {
         self.by_id.remove(&id).inspect(|client| client.kill())
     }
 
-    /// Removes a client whose connection has ended.
     pub(crate) fn remove(&mut self, client: &Client) {
         self.by_id.remove(&client.id);
         client.buffers.set_evicted(false);

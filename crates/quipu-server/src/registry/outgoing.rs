@@ -76,7 +76,6 @@ impl Outgoing {
         limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
     }
 
-    /// Returns true if everything was sent.
     pub(crate) fn is_done(&self) -> bool {
         self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
     }

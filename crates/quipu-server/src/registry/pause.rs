@@ -45,7 +45,6 @@ impl Pause {
         self.is_final && self.is_for_all
     }
 
-    /// Forgets a pause that is over.
     pub(crate) fn tick(&mut self) {
         self.end.take_if(|end| *end <= steady());
     }
@@ -66,7 +65,6 @@ impl Pause {
         self.is_final = true;
     }
 
-    /// Ends the pause.
     pub(crate) fn resume(&mut self) {
         if !self.is_final {
             self.end = None;

@@ -68,7 +68,6 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
     Ok(())
 }
 
-/// Announces the ranges of this server at once.
 pub(crate) async fn announce_now(server: &ServerHandle) {
     let session = server.borrow().shards.first().nats();
     if let Some(session) = session {

@@ -245,7 +245,6 @@ fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
     }
 }
 
-/// Connects to the sites that a shard asks for.
 pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedReceiver<String>) {
     while let Some(address) = addresses.recv().await {
         let shard = shard.clone();

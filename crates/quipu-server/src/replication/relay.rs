@@ -34,7 +34,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for which the dropped messages of a server that is gone are remembered, in milliseconds.
 const ROUTE_TIMEOUT: u64 = 600_000;
 
-/// Sends the messages of all queues.
 pub(crate) async fn relay_all(server: ServerHandle) {
     loop {
         let (routes, added) = server.borrow_mut().global.broker.take_new_routes();
@@ -162,7 +161,6 @@ impl RelayConnection<'_> {
     }
 }
 
-/// Reads a reply of one line.
 async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
     let mut line = Vec::new();
     reader.take(MAX_REPLY).read_until(b'\n', &mut line).await?;

@@ -139,7 +139,6 @@ fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Res
     link.take_batch(room, status, global.broker.channels(), now)
 }
 
-/// Passes received bytes to a link.
 fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
     let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
     let received = link.receive(name, bytes, global.broker.channels())?;

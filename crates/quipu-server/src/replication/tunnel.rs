@@ -34,7 +34,6 @@ const CANNOT_LINK: &str = "cannot accept links";
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);
 
-/// Opens a tunnel to a site.
 pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io::Result<Tunnel> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;

@@ -32,7 +32,6 @@ pub(crate) struct ShardMoved;
 const MOVED: &str = "the range has moved to another server";
 
 impl From<ShardMoved> for Cow<'static, str> {
-    /// Returns the error reply.
     fn from(_: ShardMoved) -> Self {
         format!("CLUSTERDOWN {MOVED}").into()
     }
@@ -55,7 +54,6 @@ impl ShardHandle {
         Self { server: Rc::clone(server), range }
     }
 
-    /// Returns the handle of the server's first shard.
     pub(crate) fn first(server: &ServerHandle) -> Self {
         Self::new(server, server.borrow().shards.first().range())
     }
@@ -72,13 +70,11 @@ impl ShardHandle {
         Ref::map(self.server.borrow(), |server| &server.global)
     }
 
-    /// Borrows the shard.
     pub(crate) fn get(&self) -> Result<RefMut<'_, Shard>, ShardMoved> {
         RefMut::filter_map(self.server.borrow_mut(), |server| server.shards.get_mut(self.range))
             .map_err(|_| ShardMoved)
     }
 
-    /// Calls a function with the shard and the global state.
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Shard, &mut Global) -> T) -> Result<T, ShardMoved> {
         self.server.borrow_mut().shard_mut(self.range).map(|(shard, global)| act(shard, global))
     }
@@ -102,7 +98,6 @@ impl ShardHandle {
     }
 }
 
-/// Waits until no script is paused.
 pub(crate) async fn wait_for_script(server: &ServerHandle) {
     while server.borrow().global.script.is_paused() {
         sleep(POLL_INTERVAL).await;

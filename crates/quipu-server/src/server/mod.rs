@@ -91,7 +91,6 @@ impl Server {
         }
     }
 
-    /// Returns the shard of a range.
     #[inline]
     pub(crate) fn shard(&self, range: u16) -> Result<&Shard, ShardMoved> {
         self.shards.get(range).ok_or(ShardMoved)
@@ -103,7 +102,6 @@ impl Server {
         Ok((self.shards.get_mut(range).ok_or(ShardMoved)?, &mut self.global))
     }
 
-    /// Returns the store of a range.
     #[inline]
     pub(crate) fn store_mut(&mut self, range: u16) -> Result<&mut Store, ShardMoved> {
         Ok(&mut self.shard_mut(range)?.0.site.store)

@@ -60,7 +60,6 @@ impl Shards {
         self.iter_mut().map(|shard| &mut shard.site.store)
     }
 
-    /// Returns the sum of a number over all shards.
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
         self.iter().map(number).sum()
     }
@@ -76,7 +75,6 @@ impl Shards {
         self.rest.push(shard);
     }
 
-    /// Removes a shard, unless it is the only one.
     pub(crate) fn remove(&mut self, range: u16) {
         if self.first.range() == range && self.has_several() {
             self.first = self.rest.remove(0);

@@ -69,7 +69,6 @@ impl Shard {
         (self.site.store.outbox.unsent_memory() + self.wal.memory()) as u64
     }
 
-    /// Makes room for the next commands.
     #[inline]
     pub(crate) fn make_room(&mut self, global: &mut Global) {
         if global.config.max_memory > 0 && global.config.allocated.is_some() {

@@ -56,7 +56,6 @@ impl HomeHealth {
         self.is_missing
     }
 
-    /// Returns the problems of all homes, each with its remedy.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
         let problems = self.homes.values().filter_map(|(_, problem)| problem.as_deref());
         problems.chain(self.is_missing.then_some(NO_HOME))

@@ -135,7 +135,6 @@ impl Shard {
         &self.directory
     }
 
-    /// Wakes the task that commits changes.
     pub(crate) fn request_commit(&self) {
         self.commit_requested.notify_one();
     }
@@ -163,7 +162,6 @@ impl Shard {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", true, true))
     }
 
-    /// Returns the connection to the shared log.
     pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {
         self.nats.upgrade()
     }

@@ -42,7 +42,6 @@ impl Shard {
         }
     }
 
-    /// Returns the number of subscribers of a channel at all linked sites.
     pub(crate) fn subscribers_of(&self, channels: &Channels, channel: &[u8]) -> i64 {
         let others = self.links.all().map(|link| link.subscribers.subscribers_of(channel));
         total(channels.subscribers_of(false, channel), others)
@@ -63,7 +62,6 @@ impl Shard {
         }
     }
 
-    /// Returns the queue of published messages for read replicas.
     pub(crate) const fn read_replicas(&self) -> &Rc<Feed> {
         &self.read_replicas
     }

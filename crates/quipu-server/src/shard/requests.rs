@@ -48,7 +48,6 @@ impl WaitingClients {
         self.blocked.len()
     }
 
-    /// Notes that a client waits for an element.
     pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
         self.count(&task, 1);
         self.blocked.insert(number, (Rc::clone(client), task));

@@ -49,7 +49,6 @@ impl Saves {
         self.last
     }
 
-    /// Returns the error of the latest save.
     pub(crate) fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }

@@ -17,7 +17,6 @@ const BUSY: [&str; 2] = [
     "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
 ];
 
-/// Returns the measures for the budgets of scripts.
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     Gauges { clock: || BEGIN.get_or_init(clock::instant).elapsed(), allocated: config.allocated }

@@ -42,7 +42,6 @@ impl MemoryUsage {
         self.startup + self.clients
     }
 
-    /// Returns the memory of the data.
     pub(crate) const fn dataset(&self) -> u64 {
         self.used.saturating_sub(self.overhead())
     }

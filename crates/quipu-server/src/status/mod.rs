@@ -43,7 +43,6 @@ fn lacks_home(shards: &Shards) -> bool {
     shards.iter().any(|shard| shard.home_health.is_missing())
 }
 
-/// Returns the problems of all homes, each with its remedy.
 pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     let mut all: Vec<String> =
         shards.iter().flat_map(|shard| shard.home_health.problems()).map(str::to_owned).collect();

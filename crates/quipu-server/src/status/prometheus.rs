@@ -30,7 +30,6 @@ pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     format!("{head}{}\r\nConnection: close\r\n\r\n{text}", text.len()).into_bytes()
 }
 
-/// Returns true for the address of a program on this machine.
 fn is_local(address: &str) -> bool {
     address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback())
 }
@@ -38,7 +37,6 @@ fn is_local(address: &str) -> bool {
 /// The number of buckets in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
-/// Returns all metrics as text.
 pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.settle();
     let mut page = Page::default();
@@ -79,7 +77,6 @@ impl Page {
         self.sample("", value);
     }
 
-    /// Adds a sample with one label.
     fn labelled(&mut self, label: &str, of: &str, value: impl Display) {
         self.sample(&format!("{{{label}=\"{}\"}}", escaped(of)), value);
     }
@@ -206,7 +203,6 @@ fn members(shards: &Shards) -> SmallMap<String, (bool, u64)> {
     all
 }
 
-/// Escapes the value of a label.
 fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

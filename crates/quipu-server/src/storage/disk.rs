@@ -253,7 +253,6 @@ impl Disk {
         let _ = self.jobs.send(job);
     }
 
-    /// Hands a step of a snapshot to the compactor.
     pub(crate) fn save_snapshot(&self, step: SnapshotStep) {
         if matches!(step, SnapshotStep::Part(_)) {
             lock(&self.state.status).queued_chunks += 1;
@@ -453,7 +452,6 @@ impl WalThread {
         self.state.write(WalWriter::write)
     }
 
-    /// Begins a sync, unless one is running.
     fn sync_in_background(&mut self) {
         let Some(sync) = self.state.write(WalWriter::begin_sync) else { return };
         self.synced = instant();

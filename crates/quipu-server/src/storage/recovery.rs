@@ -205,7 +205,6 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     copy().map_err(unusable(to))
 }
 
-/// Saves the site's name in its directory.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
     write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
 }

@@ -104,7 +104,6 @@ impl FileWal {
         ordered::collect(frames.flat_map(|cached| keys_of(&cached.frame.bytes).0))
     }
 
-    /// Deletes the segments before a position.
     pub(crate) fn drop_before(&mut self, until: u64) {
         self.refresh_segments();
         let count = self.segments.iter().skip(1).take_while(|next| **next <= until).count();
@@ -121,7 +120,6 @@ impl FileWal {
         self.segments.retain(|base| *base >= begin);
     }
 
-    /// Reads the frame at a position from its file.
     fn read_file(&mut self, position: u64) -> io::Result<CachedFrame> {
         self.read_from_known(position).or_else(|_| {
             // The position may be in a file that is newer than the known segments.

@@ -69,7 +69,6 @@ impl Span {
         Self { min: offset, max: offset }
     }
 
-    /// Returns the least possible difference.
     pub(super) fn distance(self, other: Self) -> i128 {
         (self.min - other.max).max(other.min - self.max).max(0)
     }
@@ -130,7 +129,6 @@ impl Vote {
         }
     }
 
-    /// Returns the offset of the site's time.
     #[inline]
     pub(super) fn offset(&self) -> i128 {
         self.kept.unwrap_or(self.host)
@@ -151,7 +149,6 @@ impl Vote {
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
     }
 
-    /// Returns the time of the cluster.
     fn winner(&self, limit: i128) -> Span {
         let me = Voter {
             time: Span::exact(self.offset()),

@@ -95,7 +95,6 @@ fn distance(from: u64, to: u64) -> usize {
     usize::try_from(to - from).expect("the bytes fit into memory")
 }
 
-/// Reads a file to its end.
 fn read_all(file: &impl File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = 0;

@@ -35,7 +35,6 @@ pub(super) struct BlockedClient {
 }
 
 impl Blocked {
-    /// Adds a client, unless it is there.
     pub(super) fn add(&mut self, to: ReplyTo, mut task: Task, escrow: &mut Escrow, store: &mut Store) {
         let Some(command) = task.waits().filter(|_| !self.has(to.id())) else { return };
         let Ok(database) = store.database(task.database) else { return };

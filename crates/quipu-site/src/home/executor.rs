@@ -67,7 +67,6 @@ pub(crate) struct TaskScope<'a> {
 }
 
 impl Executor {
-    /// Executes a task, and returns the recorded reply.
     pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: TaskScope<'_>) -> Vec<u8> {
         let store = &mut *scope.store;
         let mut reply = Recording::default();
@@ -115,7 +114,6 @@ pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
     }
 }
 
-/// Returns a recorded error.
 pub(super) fn error(text: &str) -> Vec<u8> {
     record(|reply| reply.error(text))
 }

@@ -101,7 +101,6 @@ impl Request {
 }
 
 impl Requests {
-    /// Opens a request, and returns its number.
     pub(crate) fn open(&mut self, task: Task, store: &mut Store, replica: &Replica, now: Now) -> u64 {
         self.incarnation = Some(store.id());
         self.last += 1;
@@ -211,7 +210,6 @@ impl Requests {
         }
     }
 
-    /// Ends a request that this site has decided.
     pub(super) fn end_own(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         // The asked site can become the home again, and must not run the request then. It needs no reply.
         if let Some(serial) = self.open.get(&number).and_then(|request| request.serial) {

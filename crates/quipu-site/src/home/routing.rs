@@ -68,7 +68,6 @@ pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool)
     }
 }
 
-/// Returns the home of a task, if there is one.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
     let (prefix, home) = store.homes.home_of(&task.key)?;
     let is_bound =
@@ -76,7 +75,6 @@ pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> O
     is_bound.then_some(home.site.as_str())
 }
 
-/// Returns true if another site is the home of a task.
 pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> bool {
     home_of(task, store, replica).is_some_and(|site| site != store.id().node.as_str())
 }

@@ -60,12 +60,10 @@ impl Pair {
         shown(&[reply])
     }
 
-    /// Sends a task of tokyo to the home.
     fn ask(&mut self, task: Task) -> u64 {
         self.sites[TOKYO].ask(task, self.now).unwrap()
     }
 
-    /// Returns the reply of the home to a task of tokyo.
     fn forward(&mut self, task: Task) -> String {
         let number = self.ask(task);
         self.exchange();
@@ -81,7 +79,6 @@ impl Pair {
         self.answers.remove(&(at, number))
     }
 
-    /// Returns the messages that a site sends now.
     fn send(&mut self, from: usize) -> Vec<Vec<u8>> {
         self.step(from, Input::Room(self.sites[1 - from].name(), usize::MAX))
     }

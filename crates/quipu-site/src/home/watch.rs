@@ -64,7 +64,6 @@ impl Positions {
     }
 }
 
-/// Returns true if these bytes are a digest of content.
 pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
     ![BY_VERSION, CHANGED].contains(bytes)
 }

@@ -86,7 +86,6 @@ pub struct Reason {
 }
 
 impl Reason {
-    /// Creates a reason for the operator of this site.
     pub(crate) fn local(text: impl Into<String>) -> Self {
         Self { text: text.into(), is_for_both: false }
     }

@@ -8,7 +8,6 @@ use quipu_store::{HOMES, Store, ordered};
 
 use crate::settings::ON_SHARED_LOG;
 
-/// Returns all members with their addresses.
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pairs = store.reserved_pairs().map(|(name, address)| (text(name), text(&address)));
@@ -19,12 +18,10 @@ pub(crate) fn names(store: &Store) -> Vec<NodeName> {
     addresses(store).keys().map(|name| NodeName::new(name)).collect()
 }
 
-/// Returns the names of the members other than this site.
 pub(crate) fn others(store: &Store) -> Vec<NodeName> {
     names(store).into_iter().filter(|name| *name != store.id().node).collect()
 }
 
-/// Returns the members that use a shared log.
 pub(crate) fn on_shared_log(store: &Store) -> Vec<NodeName> {
     let members = addresses(store).into_iter().filter(|(_, address)| address.starts_with(ON_SHARED_LOG));
     members.map(|(name, _)| NodeName::new(&name)).collect()
@@ -66,12 +63,10 @@ pub(crate) fn prefixes_of(store: &Store, site: &str) -> Vec<Vec<u8>> {
     store.homes.all().iter().filter(|(_, home)| home.site == site).map(|(prefix, _)| prefix.clone()).collect()
 }
 
-/// Returns true if this site is a member with this address.
 pub(super) fn has_address(store: &Store, address: &str) -> bool {
     store.reserved_field(store.id().node.as_str().as_bytes()).as_deref() == Some(address.as_bytes())
 }
 
-/// Makes this site a member with this address.
 pub(crate) fn set_address(store: &mut Store, address: &str) {
     store.write_reserved(store.id().node.as_str().as_bytes(), address.as_bytes());
 }

@@ -197,7 +197,6 @@ impl Cx<'_> {
         self.out.push(Effect::Send(to, message.encode()));
     }
 
-    /// Shows the operator the state of a link.
     pub(crate) fn show(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
         self.out.push(Effect::LinkState(link, state.into()));
     }
@@ -301,7 +300,6 @@ impl Cx<'_> {
     }
 }
 
-/// Returns the version with the changes of one incarnation up to a number.
 pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
     let last = NonZeroU64::new(number).map(|number| Dot::new(incarnation, number));
     last.map(VersionVector::up_to).unwrap_or_default()

@@ -17,14 +17,12 @@ pub(crate) struct TimeChange {
 }
 
 impl Replica {
-    /// Begins to check the host's clock.
     #[cold]
     pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
         let voters = self.voters(members::others(store).len());
         self.clock.start(now, voters, store.latest_write(), self.is_new());
     }
 
-    /// Takes a reading of the host's clocks.
     #[inline]
     pub(crate) fn read_clock(&mut self, now: Now) -> Option<Due> {
         self.clock.read(now)

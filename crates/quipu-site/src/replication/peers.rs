@@ -445,7 +445,6 @@ impl Peer {
         self.pass_known(cx);
     }
 
-    /// Sends a heartbeat with this site's encoded version.
     pub(crate) fn send_heartbeat(&mut self, name: NodeName, version: &[u8], cx: &mut Cx<'_>) {
         // After a snapshot, the site writes as a new incarnation, and its progress begins anew.
         if let Some(until) = self.snapshot_until.filter(|_| self.has_snapshot()) {

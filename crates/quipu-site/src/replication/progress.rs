@@ -285,7 +285,6 @@ mod tests {
             self.peer.note_version(ReplicaId::new("tokyo".into(), 1), &version, arrived, now);
         }
 
-        /// Returns the number of frames that are sent now.
         fn send(&mut self, now: u64) -> usize {
             let mut sent = 0;
             let own = ("paris".into(), self.wal.end());

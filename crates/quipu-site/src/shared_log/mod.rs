@@ -325,7 +325,6 @@ impl SharedLog {
         self.note_stored(&self.seen.clone(), now);
     }
 
-    /// Notes that the shared log has these changes.
     fn note_stored(&mut self, version: &VersionVector, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress.note_version(incarnation, version, now.steady, now.steady);
@@ -347,7 +346,6 @@ impl SharedLog {
         }
     }
 
-    /// Appends the frames that the shared log lacks.
     fn append_frames(&mut self, cx: &mut Cx<'_>) {
         if !self.is_open() || self.appending.is_some() || cx.replica.only_reads() {
             return;
@@ -548,7 +546,6 @@ impl SharedLog {
         self.end_session(now.steady);
     }
 
-    /// Returns true if the newest snapshot has changes that this site lacks.
     fn lacks_snapshot(&self, store: &Store) -> bool {
         self.newest.as_ref().is_some_and(|newest| !store.knows(&newest.version))
     }
@@ -640,7 +637,6 @@ fn request(request: EngineRequest, cx: &mut Cx<'_>) {
     cx.out.push(Effect::SharedLog(request));
 }
 
-/// Shows the operator the state of the shared log.
 fn show(state: impl Into<Cow<'static, str>>, cx: &mut Cx<'_>) {
     cx.show(NodeName::new("log"), state);
 }

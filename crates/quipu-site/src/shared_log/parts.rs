@@ -60,7 +60,6 @@ impl OutgoingContent {
         self.sent = 0;
     }
 
-    /// Returns the next message, unless the content is complete.
     pub(super) fn next(&mut self, now: u64) -> Option<Vec<u8>> {
         let part = self.content[self.sent..].chunks(self.limit).next()?;
         let is_last = self.sent + part.len() == self.content.len();

@@ -69,7 +69,6 @@ impl Saver {
         self.grown += size as u64;
     }
 
-    /// Notes a complete snapshot of any site.
     pub(super) fn note_snapshot(&mut self, position: u64, now: u64) {
         self.covered.get_or_insert((position, now));
         self.grown = 0;

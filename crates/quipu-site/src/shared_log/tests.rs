@@ -7,7 +7,6 @@ use super::{EngineReply, EngineRequest, ON_SHARED_LOG, StoredMessage};
 use crate::testing::{Host, store, write};
 use crate::{Effect, Input, Settings, SnapshotStep};
 
-/// Creates a site of a cluster, or a new one.
 fn site(name: &str, cluster: u64) -> Host {
     let settings =
         Settings { cluster: NonZeroU64::new(cluster), ..Settings::new(format!("{ON_SHARED_LOG}{name}")) };

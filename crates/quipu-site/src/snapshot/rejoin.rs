@@ -236,7 +236,6 @@ impl Rejoin {
     }
 }
 
-/// Returns true if this site and a peer can agree on a merge.
 fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
     let common = peers.get(name).map_or(0, Peer::reads).min(cx.replica.settings().format);
     common >= MERGES && !cx.replica.uses_shared_log()

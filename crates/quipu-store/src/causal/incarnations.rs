@@ -74,7 +74,6 @@ impl Author<'_> {
         dot.incarnation() == self.dot.incarnation() || dot.number() <= self.seen_of(dot.incarnation())
     }
 
-    /// Returns true if the author had seen all known changes.
     pub(crate) fn has_seen_all(&self, history: &History) -> bool {
         (0..).zip(history.all_known()).all(|(incarnation, known)| {
             incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
@@ -363,7 +362,6 @@ impl History {
         &self.settled
     }
 
-    /// Returns the version vector of all known changes.
     pub(crate) fn version(&self) -> VersionVector {
         self.version_of(|_| true)
     }

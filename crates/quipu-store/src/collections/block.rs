@@ -96,7 +96,6 @@ impl<V: Packed> Block<V> {
         self.size() + OVERHEAD * self.entries().count()
     }
 
-    /// Returns the encoded entries.
     pub(crate) fn entries(&self) -> impl Iterator<Item = BlockEntry<'_>> {
         let mut rest = &self.bytes[self.begin()..];
         std::iter::from_fn(move || if rest.is_empty() { None } else { Some(self.take_entry(&mut rest)) })
@@ -299,7 +298,6 @@ impl<V: Packed> Block<V> {
 }
 
 impl Origin {
-    /// Returns the beginning of a block.
     fn encoded(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(24);
         bytes.push(0);
@@ -315,7 +313,6 @@ impl Origin {
         write(bytes, zigzag(dot.number().cast_signed() - self.dot.number().cast_signed()));
     }
 
-    /// Encodes a change.
     pub(crate) fn pack(&self, dot: Dot, bytes: &mut Vec<u8>) {
         write(bytes, dot.incarnation().into());
         self.pack_number(dot, bytes);
@@ -326,7 +323,6 @@ impl Origin {
         self.take_number_of(self.dot.incarnation(), bytes)
     }
 
-    /// Takes a change.
     pub(crate) fn take(&self, bytes: &mut &[u8]) -> Dot {
         self.take_number_of(take_incarnation(bytes), bytes)
     }

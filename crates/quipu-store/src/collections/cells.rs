@@ -18,7 +18,6 @@ pub(crate) struct Cells {
 }
 
 impl Cells {
-    /// Adds a cell, unless the set has it.
     #[inline]
     pub(crate) fn insert(&mut self, cell: u32) {
         let (word, bit) = bit_of(cell);
@@ -32,7 +31,6 @@ impl Cells {
         }
     }
 
-    /// Removes a cell, if the set has it.
     pub(crate) fn remove(&mut self, cell: u32) {
         let (word, bit) = bit_of(cell);
         if self.word(word) & bit != 0 {
@@ -71,7 +69,6 @@ impl Cells {
         if self.len == 0 { None } else { self.nth(rng.usize(..self.len)) }
     }
 
-    /// Returns the cells from one on, in ascending order.
     pub(crate) fn from(&self, cell: u32) -> impl Iterator<Item = u32> {
         let (mut word, bit) = bit_of(cell);
         let mut bits = self.word(word) & !(bit - 1);
@@ -90,7 +87,6 @@ impl Cells {
         self.words.get(word).copied().unwrap_or(0)
     }
 
-    /// Returns the next word that has a cell.
     fn word_after(&self, word: usize) -> Option<usize> {
         let group = (word + 1) / GROUP + 1;
         let near = (word + 1..group * GROUP).find(|word| self.word(*word) != 0);
@@ -100,7 +96,6 @@ impl Cells {
         self.nth(self.count_before(group) as usize).map(|cell| bit_of(cell).0)
     }
 
-    /// Returns the number of cells in the groups before one.
     fn count_before(&self, mut group: usize) -> u32 {
         let mut count = 0;
         while group > 0 {

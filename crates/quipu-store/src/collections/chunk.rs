@@ -88,7 +88,6 @@ pub(crate) struct Write<'a> {
 }
 
 impl<'a, S: SimplePosition> Element<'a, S> {
-    /// Returns the element with one value.
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
             Some(at) => Self::Simple { incarnation: write.dot.incarnation(), at, value: write.value },
@@ -134,7 +133,6 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Compares the position with another one.
     pub(crate) fn compare(&self, position: &S::Position) -> Ordering {
         match self {
             Self::Simple { at, .. } => at.compare(position),
@@ -194,7 +192,6 @@ impl<S: SimplePosition> Element<'static, S> {
     }
 }
 
-/// Decodes a general element that was checked.
 fn decode<S: SimplePosition>(bytes: &[u8]) -> GeneralElement<'_, S::Position> {
     postcard::from_bytes(bytes).expect("chunks contain only valid elements")
 }
@@ -279,7 +276,6 @@ impl<S: SimplePosition> Encoder<S> {
     }
 }
 
-/// Replaces the elements in a range of places.
 pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, S>]) {
     let mut old = Elements::<S>::new(chunk);
     (0..range.start).for_each(|_| _ = old.next());
@@ -299,7 +295,6 @@ pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usiz
     overwrite(chunk, from..until, &writer.bytes);
 }
 
-/// Replaces a part of the bytes.
 fn overwrite(bytes: &mut Vec<u8>, range: Range<usize>, new: &[u8]) {
     let old = bytes.len();
     let end = range.start + new.len();

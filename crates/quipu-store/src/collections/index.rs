@@ -58,7 +58,6 @@ impl Index {
         }
     }
 
-    /// Splits the shard of a hash.
     fn split(&mut self, hash: u64, hash_of: &impl Fn(u32) -> u64) {
         let at = self.shard(hash);
         let bits = self.shards[at].bits + 1;

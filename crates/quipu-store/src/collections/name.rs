@@ -24,7 +24,6 @@ pub(crate) struct Name {
 pub(crate) struct LongNames(Option<Box<Slab<Box<[u8]>>>>);
 
 impl LongNames {
-    /// Stores a name.
     pub(crate) fn insert(&mut self, name: &[u8]) -> Name {
         let mut bytes = [0; INLINE];
         if let Some(inline) = bytes.get_mut(..name.len())
@@ -38,7 +37,6 @@ impl LongNames {
         Name { length: ELSEWHERE, bytes }
     }
 
-    /// Returns the bytes of a name.
     #[inline]
     pub(crate) fn get<'a>(&'a self, name: &'a Name) -> &'a [u8] {
         if name.length == ELSEWHERE {
@@ -49,7 +47,6 @@ impl LongNames {
         }
     }
 
-    /// Frees the memory of a name.
     pub(crate) fn remove(&mut self, name: &Name) {
         if name.length == ELSEWHERE
             && let Some(names) = &mut self.0

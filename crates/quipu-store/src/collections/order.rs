@@ -53,7 +53,6 @@ impl Order {
         }
     }
 
-    /// Inserts a cell before the entry at a position.
     pub(crate) fn insert(&mut self, at: usize, cell: u32) {
         if let Some(new) = self.root.insert(at, cell) {
             let new_len = new.len();

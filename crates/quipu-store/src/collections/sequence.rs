@@ -40,18 +40,15 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the elements from an index on.
     pub(crate) fn elements(&self, from: usize) -> impl Iterator<Item = Element<'_, S>> {
         let (chunk, before) = self.chunk_with(from);
         self.elements_in(chunk..self.chunks()).skip(from - before)
     }
 
-    /// Returns the elements from a position on.
     pub(crate) fn from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
         self.seek(move |element| element.compare(&position).is_lt())
     }
 
-    /// Returns the element at a position.
     pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
         let element = self.seek(|element| element.compare(position).is_lt()).next();
         element.filter(|element| element.compare(position).is_eq())
@@ -85,7 +82,6 @@ impl<S: SimplePosition> Sequence<S> {
         count.saturating_sub(before).min(max)
     }
 
-    /// Returns the last position.
     pub(crate) fn last(&self) -> Option<S::Position> {
         if let Self::Large(large) = self
             && let Some((last, _)) = large.last
@@ -96,12 +92,10 @@ impl<S: SimplePosition> Sequence<S> {
         last.map(|last| last.position())
     }
 
-    /// Returns the elements of some chunks.
     pub(crate) fn elements_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
         chunks.flat_map(|chunk| Elements::new(self.chunk(chunk)))
     }
 
-    /// Returns the elements of some chunks, beginning with the last one.
     pub(crate) fn elements_back_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
         chunks.rev().flat_map(|chunk| Elements::new(self.chunk(chunk)).collect::<Vec<_>>().into_iter().rev())
     }

@@ -22,7 +22,6 @@ pub(crate) struct Slab<T> {
 }
 
 impl<T: Default> Slab<T> {
-    /// Number of values.
     pub(crate) fn len(&self) -> usize {
         self.end() - self.free.len()
     }
@@ -50,7 +49,6 @@ impl<T: Default> Slab<T> {
         self.blocks.get_mut(cell / BLOCK)?.get_mut(cell % BLOCK)
     }
 
-    /// Inserts a value and returns its cell.
     pub(crate) fn insert(&mut self, value: T) -> u32 {
         if let Some(cell) = self.free.pop()
             && let Some(free) = self.get_mut(cell)

@@ -62,12 +62,10 @@ impl<V> Table<V> {
         self.entries.end()
     }
 
-    /// Returns the cells in use.
     pub(crate) const fn cells(&self) -> &Cells {
         &self.used
     }
 
-    /// Returns the cell of a name.
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
         self.index.find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
@@ -99,7 +97,6 @@ impl<V> Table<V> {
         }
     }
 
-    /// Returns true if the entry at a cell has this name.
     #[inline]
     pub(crate) fn is_at(&self, cell: u32, name: &[u8]) -> bool {
         self.at(cell).is_some_and(|(other, _)| other == name)
@@ -110,7 +107,6 @@ impl<V> Table<V> {
         self.find(name).and_then(|cell| self.at(cell)).map(|(_, value)| value)
     }
 
-    /// Returns the entry at a cell, if there is one.
     #[inline]
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], &V)> {
         let (name, value) = self.entries.get(cell)?.as_ref()?;
@@ -147,7 +143,6 @@ impl<V> Table<V> {
         cell
     }
 
-    /// Removes the entry at a cell.
     pub(crate) fn remove(&mut self, cell: u32) -> Option<V> {
         let hash = self.hasher.hash_one(self.at(cell)?.0);
         self.index.remove(hash, cell);

@@ -39,7 +39,6 @@ pub const fn named(names: &[&str]) -> Categories {
     }
 }
 
-/// Returns the categories that follow from flags.
 pub(super) const fn implied_by(flags: Flags) -> Categories {
     let mut categories = 0;
     let mut rules = IMPLIED.as_slice();

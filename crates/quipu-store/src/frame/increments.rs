@@ -133,7 +133,6 @@ impl<'a> IncrementReader<'a> {
     }
 }
 
-/// Returns the length of the common beginning.
 fn common(one: &[u8], other: &[u8]) -> usize {
     let mut same = 0;
     for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {

@@ -174,7 +174,6 @@ impl<'a> Parsed<'a> {
 }
 
 impl Header {
-    /// Returns the number of the last change.
     pub(crate) const fn last(&self) -> u64 {
         self.first + self.count - 1
     }

@@ -40,7 +40,6 @@ macro_rules! transfers {
             Ok(())
         }
 
-        /// Writes a value under a key without content.
         fn write_value(store: &mut Store, key: &[u8], value: &Value) {
             $($(#[$only])* if types::$content::write_dump(store, key, value).is_some() {
                 return;

@@ -127,7 +127,6 @@ impl<'a> Sort<'a> {
         })
     }
 
-    /// Replies with the result.
     fn write(&self, store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
         let elements = self.run(store, key)?;
         out.array(elements.len().saturating_mul(self.gets.len().max(1)));

@@ -99,7 +99,6 @@ pub(crate) enum Content<'a> {
 }
 
 impl Contents {
-    /// Returns the content of an entry of the table.
     #[inline]
     pub(crate) fn get<'a>(&'a self, short: &'a Short) -> Option<Content<'a>> {
         let (storage, cell) = match short {
@@ -140,7 +139,6 @@ impl Contents {
         self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
     }
 
-    /// Stores the sums of a counter's writers.
     pub(crate) fn insert_partials(&mut self, partials: &[PackedSum]) -> Short {
         let (storage, cell) = match *partials {
             [one] => return Short::Here(one),
@@ -334,7 +332,6 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the string, as readers see it.
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self {
             Self::Counter(sums) => Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>())),

@@ -163,7 +163,6 @@ impl Object {
         }
     }
 
-    /// Changes the string, or a field of the hash.
     pub(crate) fn change_scalar(&mut self, at: &Target<'_>, env: Env<'_>, change: impl FnOnce(&mut Scalar)) {
         let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, env.seed, change) };
         let written = self.expiries.written(env.history);
@@ -242,7 +241,6 @@ impl Object {
         }
     }
 
-    /// Drops empty parts.
     pub(crate) fn tidy(&mut self) {
         self.parts.tidy();
         if let Some(expired) = &mut self.expired {

@@ -21,7 +21,6 @@ pub(super) struct CountersWithIds {
 }
 
 impl CountersWithIds {
-    /// Notes the content at a cell.
     #[inline]
     pub(super) fn note(&mut self, cell: u32, object: &Object) {
         if object.ids().is_some() {
@@ -63,7 +62,6 @@ impl Object {
         self.all_parts().find_map(Ids::of)
     }
 
-    /// Returns the string, as readers see it.
     #[inline]
     pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         self.without_excluded(self.scalar.visible(history))
@@ -86,7 +84,6 @@ impl Object {
         visible
     }
 
-    /// Forgets some ids whose increments are over.
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         let strings: Vec<_> = self.strings().cloned().collect();
         let sum_of = |dot| (0..).zip(&strings).find_map(|(at, string)| Some((at, string.sum_with(dot)?)));

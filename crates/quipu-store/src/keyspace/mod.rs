@@ -177,7 +177,6 @@ impl Keyspace {
         self.now
     }
 
-    /// Returns the secret seed of the hashes.
     pub(crate) const fn seed(&self) -> u64 {
         self.seed
     }
@@ -197,7 +196,6 @@ impl Keyspace {
         self.table.iter().filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
     }
 
-    /// Returns the key at a cell.
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
         let (name, short) = self.table.at(cell)?;
         Some((name, self.contents.get(short)?))
@@ -240,7 +238,6 @@ impl Keyspace {
         self.expected = self.ahead.get(index).copied().unwrap_or(u32::MAX);
     }
 
-    /// Returns the cell of a key.
     #[inline]
     fn find(&self, key: &[u8]) -> Option<u32> {
         if self.table.is_at(self.expected, key) { Some(self.expected) } else { self.table.find(key) }
@@ -254,7 +251,6 @@ impl Keyspace {
         })
     }
 
-    /// Inserts a new name, and returns its cell.
     fn insert(&mut self, name: &[u8], content: Short) -> u32 {
         let cell = self.table.insert(name, content);
         self.cells[usize::from(place_of(name))].insert(cell);
@@ -497,7 +493,6 @@ impl Keyspace {
         u32::try_from(self.table.end()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the number of keys whose expiry has passed.
     pub(crate) const fn count_expired(&self) -> u64 {
         self.expired
     }

@@ -17,12 +17,10 @@ impl Moves {
         self.latest.insert(cell, self.count);
     }
 
-    /// Forgets a removed key.
     pub(super) fn forget(&mut self, cell: u32) {
         self.latest.remove(&cell);
     }
 
-    /// Returns the number of moves in all keys.
     pub(crate) const fn count(&self) -> u64 {
         self.count
     }

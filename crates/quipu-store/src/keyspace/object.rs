@@ -77,7 +77,6 @@ impl Object {
         Self { scalar: Scalar::of_partials(partials), ..Self::default() }
     }
 
-    /// Creates an object that holds only one part.
     pub(crate) fn of_part(part: impl Typed) -> Self {
         Self { parts: part.into(), ..Self::default() }
     }

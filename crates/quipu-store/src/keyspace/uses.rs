@@ -99,7 +99,6 @@ impl Uses {
         u32::try_from(now.saturating_sub(self.began) / unit).unwrap_or(u32::MAX)
     }
 
-    /// Returns the stamp of a time.
     fn time_at(&self, now: u64) -> u32 {
         self.age(now, UNIT).saturating_add(BEGIN)
     }
@@ -228,7 +227,6 @@ impl Keyspace {
         if self.uses.measure == Measure::Time { u64::from(now.saturating_sub(stamp)) * UNIT } else { 0 }
     }
 
-    /// Returns the count of a key's uses.
     pub(crate) fn frequency(&self, key: &[u8]) -> u8 {
         self.find(key).map_or(0, |cell| self.uses.count(cell, self.now))
     }

@@ -26,12 +26,10 @@ impl<'a> OptionParser<'a> {
         !self.0.is_empty()
     }
 
-    /// Returns true if this option is next.
     pub(crate) fn flag(&mut self, name: &str) -> bool {
         self.values(name, 0).is_some()
     }
 
-    /// Returns the value of an option, if the option is next and has one.
     pub(crate) fn value(&mut self, name: &str) -> Option<&'a [u8]> {
         self.values(name, 1).map(|values| values[0])
     }
@@ -93,7 +91,6 @@ pub(crate) fn float(text: &[u8]) -> Option<f64> {
     (!number.is_nan() && !is_out).then_some(number)
 }
 
-/// Parses a timeout in milliseconds.
 pub(crate) fn milliseconds(text: &[u8]) -> Result<u64> {
     let millis = integer(text).map_err(|_| "ERR timeout is not an integer or out of range")?;
     u64::try_from(millis).map_err(|_| ErrorReply::new("ERR timeout is negative"))

@@ -10,7 +10,6 @@ pub(crate) trait ToReply {
     fn write_to(&self, out: &mut dyn Output);
 }
 
-/// Writes the reply of a command that has succeeded.
 #[inline]
 #[expect(clippy::unnecessary_wraps, reason = "a command returns this")]
 pub(crate) fn reply(out: &mut dyn Output, value: impl ToReply) -> Result {
@@ -18,13 +17,11 @@ pub(crate) fn reply(out: &mut dyn Output, value: impl ToReply) -> Result {
     Ok(())
 }
 
-/// Writes a map with fixed names.
 pub(crate) fn write_map(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
     out.map(fields.len());
     write_fields(out, fields);
 }
 
-/// Writes some fields of a map that has begun.
 pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
     for (name, value) in fields {
         name.write_to(out);

@@ -58,7 +58,6 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    /// Returns this scan from its beginning.
     pub(crate) const fn restarted(self) -> Self {
         Self { from: 0, ..self }
     }

@@ -211,7 +211,6 @@ pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     find(SPLITTERS, args).and_then(|split| split(args)).unwrap_or_else(|| vec![args.to_vec()])
 }
 
-/// Returns the function of a command in a table.
 fn find<F: Copy>(table: &[(&[&str], F)], call: &[&[u8]]) -> Option<F> {
     let name = call.first()?;
     table.iter().find(|(names, _)| names.iter().any(|known| is(name, known))).map(|(_, function)| *function)

@@ -151,7 +151,6 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Returns the registry for the next library.
     pub(super) fn registry(&self) -> Registry {
         Registry::new(self.machine.globals().clone(), self.names.clone(), self.redis.clone())
     }

@@ -22,7 +22,6 @@ const STEPS: u64 = 50 * SLICE;
 
 pub(super) const NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
-/// Returns true if a library or a function can have this name.
 pub(super) fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

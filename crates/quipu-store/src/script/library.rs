@@ -143,7 +143,6 @@ pub(super) fn coded_error(call: &Call<'_>, text: &str) -> Error {
     Error::new(text_field(&call.maker(), b"err", text.as_bytes()))
 }
 
-/// Returns the only argument.
 fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
     match call.get(0) {
         Value::Text(text) if call.len() == 1 => Ok(text.bytes().to_vec()),
@@ -157,7 +156,6 @@ pub(super) fn uncaught_text(error: &Error, name: &str) -> String {
     format!("{} script: {name}{place}", error_text(error))
 }
 
-/// Returns the text of an error.
 pub(super) fn error_text(error: &Error) -> String {
     match error.value() {
         _ if error.reason().is_some() => format!("ERR {error}"),

@@ -113,7 +113,6 @@ impl LuaReply {
     }
 }
 
-/// Returns a table with one field.
 fn field(maker: &Maker, name: &[u8], value: Value) -> Value {
     let table = maker.table(0, 1);
     table.set(maker.text(name), value);
@@ -241,7 +240,6 @@ impl TableReply {
     }
 }
 
-/// Writes the result of a script as a reply.
 pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
     let value = value.unwrap_or(&Value::Nil);
     if room_after(value, LARGEST, 0).is_some() {
@@ -285,7 +283,6 @@ fn elements(table: &Table) -> impl Iterator<Item = Value> {
     (1..usize::MAX).map(|index| table.get_index(index)).take_while(|value| !value.is_nil())
 }
 
-/// Returns a text without line breaks.
 fn line(text: &Text) -> String {
     String::from_utf8_lossy(text.bytes()).replace(['\r', '\n'], " ")
 }

@@ -102,7 +102,6 @@ impl Fences {
         Some(token.saturating_add(number - from))
     }
 
-    /// Notes an epoch that was written in format 5.
     pub(super) fn note_old_epoch(&mut self, epoch: u64) {
         self.old_epoch = self.old_epoch.max(epoch);
     }

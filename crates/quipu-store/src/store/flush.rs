@@ -36,7 +36,6 @@ impl Default for Recent {
 }
 
 impl Recent {
-    /// Restores what a snapshot contains.
     pub(super) fn restored(removed: Vec<u64>, frames: Vec<Frame>) -> Self {
         let size = frames.iter().map(|frame| frame.bytes.len()).sum();
         Self { frames: frames.into(), size, max: MAX_KEPT, removed, is_unused: false, may_flush: true }
@@ -91,7 +90,6 @@ impl Recent {
         self.frames.iter()
     }
 
-    /// Returns the keys whose strings the frames patch.
     pub(super) fn patched_keys(&self) -> BTreeSet<Vec<u8>> {
         let frames = self.frames.iter().filter_map(|frame| Parsed::parse(&frame.bytes).ok());
         let patches =
@@ -106,7 +104,6 @@ impl Recent {
         }
     }
 
-    /// Adds the frame that was applied last.
     pub(super) fn add(&mut self, frame: Frame) {
         self.size += frame.bytes.len();
         self.frames.push_back(frame);

@@ -189,7 +189,6 @@ impl HomeMap {
         }
     }
 
-    /// Finds out which sites are homes.
     fn find_others(&mut self, me: ReplicaId) {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.by_prefix.values().any(is_other);

@@ -16,7 +16,6 @@ pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
 pub(super) struct MissingValues(BTreeSet<Vec<u8>>);
 
 impl MissingValues {
-    /// Notes a key if one of its values is missing.
     pub(super) fn note(&mut self, keys: &Keyspace, key: &[u8]) {
         if first_missing(keys, key).is_some() {
             self.0.insert(key.to_vec());

@@ -417,7 +417,6 @@ impl Store {
         }))
     }
 
-    /// Returns the reader for the sums of other incarnations.
     pub(crate) fn sums(&self) -> SumReader<'_> {
         SumReader::new(&self.history, self.me, &self.known_by_all)
     }

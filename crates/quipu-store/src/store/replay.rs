@@ -22,7 +22,6 @@ const MAX_NOTES: usize = 64 << 20;
 /// Estimated memory of a note apart from its names, in bytes.
 const NOTE: usize = 200;
 
-/// Returns the time of an expiry, held or not.
 pub(crate) const fn real_expiry(expiry: u64) -> u64 {
     if expiry == NEVER { NEVER } else { expiry & !HELD }
 }
@@ -121,7 +120,6 @@ impl Replay {
         if self.is_running { expiry.min(HELD - 2) | HELD } else { expiry }
     }
 
-    /// Returns the note on a stored name.
     pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
         self.notes.get(name)
     }
@@ -217,7 +215,6 @@ impl Replay {
     }
 }
 
-/// Returns true if a key has a held expiry.
 pub(crate) fn is_held(keys: &Keyspace, name: &[u8]) -> bool {
     keys.content(name).map(Content::expiry).is_some_and(|expiry| real_expiry(expiry) != expiry)
 }

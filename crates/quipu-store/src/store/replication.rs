@@ -34,7 +34,6 @@ pub enum Receipt {
 
 /// Local changes.
 impl Store {
-    /// Makes a change of this site.
     pub(crate) fn change(&mut self, change: &Change<'_>) {
         self.make(change);
         self.notify(change.key());

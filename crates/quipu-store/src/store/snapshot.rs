@@ -258,7 +258,6 @@ impl Store {
     }
 }
 
-/// Appends a value to some bytes.
 fn encode(value: &impl Serialize, bytes: Vec<u8>) -> Vec<u8> {
     postcard::to_extend(value, bytes).expect("a snapshot has no part that cannot be encoded")
 }

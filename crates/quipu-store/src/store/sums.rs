@@ -59,7 +59,6 @@ impl<'a> SumReader<'a> {
         }
     }
 
-    /// Returns the sums in one field of a hash.
     pub(super) fn in_field(&self, content: Content<'_>, at: &Target<'_>) -> OwnedSums {
         let expired = content.object().and_then(|object| object.expired.as_ref()?.content.counter_at(at));
         self.seen(content.counter_at(at).into_iter().chain(expired).map(|scalar| (None, scalar)))
@@ -76,7 +75,6 @@ impl<'a> SumReader<'a> {
         self.matching(members.map(|(member, scalar)| (Some(member), scalar)), test)
     }
 
-    /// Returns the sums in the scores of some members.
     pub(crate) fn in_members<'b>(
         &self,
         content: Content<'b>,
@@ -87,7 +85,6 @@ impl<'a> SumReader<'a> {
         self.matching(members.map(|(member, scalar)| (Some(member), scalar)), |_| true)
     }
 
-    /// Returns false if no sums can be folded yet.
     pub(crate) const fn can_fold(&self) -> bool {
         !self.known_by_all.is_empty()
     }
@@ -154,7 +151,6 @@ pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
     sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone())).collect()
 }
 
-/// Returns the sorted set of a key, and the one that is set aside.
 fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
     let expired = content.object().and_then(|object| object.expired.as_ref());
     content.part().into_iter().chain(expired.and_then(|expired| expired.content.part()))

@@ -244,7 +244,6 @@ impl Cluster {
         panic!("the sites do not come to rest");
     }
 
-    /// Returns the frames of all sites.
     fn frames(&self) -> Vec<Frame> {
         self.sites.iter().flat_map(|site| &site.frames).map(|(frame, _)| frame.clone()).collect()
     }

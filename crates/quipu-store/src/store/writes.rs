@@ -79,7 +79,6 @@ impl Store {
         self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
     }
 
-    /// Removes a key.
     pub(crate) fn clear(&mut self, key: &[u8]) {
         let passed = self.passed(key);
         if passed == 0 {

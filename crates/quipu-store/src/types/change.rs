@@ -236,7 +236,6 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the field that changes.
     pub(crate) fn field(&self) -> Option<&[u8]> {
         match self {
             Self::Increment { at, .. }
@@ -257,7 +256,6 @@ impl Change<'_> {
         }
     }
 
-    /// Returns true if the change can change the expiries of its key.
     pub(crate) const fn is_of_expiries(&self) -> bool {
         match self {
             Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
@@ -272,7 +270,6 @@ impl Change<'_> {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }
 
-    /// The key that changes, or an empty one if all change.
     pub(crate) fn key(&self) -> &[u8] {
         match self {
             Self::Increment { at, .. }

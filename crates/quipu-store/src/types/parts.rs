@@ -33,7 +33,6 @@ impl Parts {
         self.0.is_empty()
     }
 
-    /// Returns the type of the only part.
     pub(crate) fn only(&self) -> Option<Kind> {
         if let [part] = &self.0[..] { Some(part.kind()) } else { None }
     }
@@ -46,7 +45,6 @@ impl Parts {
         self.0.iter_mut()
     }
 
-    /// Returns the part of one type.
     #[inline]
     pub(crate) fn get<T: Typed>(&self) -> Option<&T> {
         self.0.iter().find_map(T::of)
@@ -72,12 +70,10 @@ impl Parts {
         }
     }
 
-    /// Returns the part of one type, if there is one.
     pub(crate) fn find_mut<T: Typed>(&mut self) -> Option<&mut T> {
         self.0.iter_mut().find_map(T::of_mut)
     }
 
-    /// Takes the content out that is old.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let mut older = Self::default();
         for mut part in std::mem::take(&mut self.0) {
@@ -147,7 +143,6 @@ macro_rules! types {
         }
 
         impl AnyChange<'_> {
-            /// Returns true if the change can add a value.
             pub(crate) fn adds(&self) -> bool {
                 match self {
                     $($(#[$only])* Self::$kind(change) => <$content as Part>::adds(change),)*
@@ -169,7 +164,6 @@ macro_rules! types {
                 }
             }
 
-            /// Takes the content out that is old.
             fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
                 match self {
                     $($(#[$only])* Self::$kind(part) => part.split_off(is_old, seed).into_any(),)*

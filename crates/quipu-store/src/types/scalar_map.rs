@@ -65,7 +65,6 @@ impl<T> Default for ScalarMap<T> {
 }
 
 impl<T: ScalarTable> ScalarMap<T> {
-    /// Returns the table, unless the map is a block.
     pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
         if let Self::Large(large) = self { Some(large.table()) } else { None }
     }

@@ -79,7 +79,6 @@ pub(super) fn setuser(server: &mut Server, session: &mut Session, range: u16, ar
     OK
 }
 
-/// Replies with the number of removed users.
 pub(super) fn deluser(server: &mut Server, session: &mut Session, range: u16, names: &[&[u8]]) -> Result {
     let names: Vec<String> = names.iter().map(|name| text(name)).collect();
     if names.iter().any(|name| name == DEFAULT) {

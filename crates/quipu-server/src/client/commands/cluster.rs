@@ -15,12 +15,10 @@ pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
-/// Returns the ranges with their servers.
 fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
     Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.nodes(session.client()))
 }
 
-/// Returns the first and the last slot of a range.
 fn bounds(range: Range) -> [u16; 2] {
     [*range.slots().start(), *range.slots().end()]
 }

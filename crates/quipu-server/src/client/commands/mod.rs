@@ -33,7 +33,6 @@ pub(crate) use table::{catalog, find, named, run, specs};
 
 const SYNTAX: &str = "ERR syntax error";
 
-/// Returns true if an argument is this keyword, in any case.
 fn is(arg: &[u8], keyword: &str) -> bool {
     arg.eq_ignore_ascii_case(keyword.as_bytes())
 }

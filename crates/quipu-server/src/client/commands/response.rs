@@ -56,7 +56,6 @@ impl Response {
         Self::Map(Vec::new()).and(pairs)
     }
 
-    /// Returns a map with further pairs.
     pub(super) fn and(mut self, more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>) -> Self {
         if let Self::Map(pairs) = &mut self {
             pairs.extend(more.into_iter().map(|(name, value)| [name.into(), value.into()]));
@@ -95,7 +94,6 @@ impl Response {
     }
 }
 
-/// Writes the result of a handler.
 pub(crate) fn respond(result: Result, out: &mut Writer) {
     match result {
         Ok(response) => response.write(out),

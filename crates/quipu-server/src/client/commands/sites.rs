@@ -74,7 +74,6 @@ pub(super) fn read_after(server: &mut Server, session: &mut Session, range: u16,
     Ok(Response::Written)
 }
 
-/// Decodes hexadecimal digits.
 fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_chunks::<2>() else { return None };
     pairs.iter().map(|[high, low]| hex_byte(*high, *low)).collect()

@@ -50,7 +50,6 @@ impl Dependencies {
         self.latest.needs_commit = true;
     }
 
-    /// Notes that the shard's WAL has the result of a request to a home.
     pub(super) fn note_result(&mut self, shard: &Shard) {
         self.decided = Some((shard.range(), shard.wal.end()));
     }

@@ -18,7 +18,6 @@ use crate::shard::Shard;
 type Digests = Vec<(ByteBuf, [u8; 20])>;
 
 impl Session {
-    /// Returns the place of a command in the client's database.
     pub(super) fn place(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Place {
         // Without the database, the command fails here.
         let Ok(database) = shard.site.store.database(self.database) else { return Place::Everywhere };
@@ -32,7 +31,6 @@ impl Session {
             .filter(|place| !shard.site.is_here(place))
     }
 
-    /// Passes a command to its home.
     pub(super) fn forward(&mut self, server: &mut Server, place: Place, call: Routed<'_>) -> Result<()> {
         let Routed { range, command, args } = call;
         let args = portable(&server.shard(range)?.site.store, command, args);

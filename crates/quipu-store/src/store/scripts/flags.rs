@@ -46,7 +46,6 @@ impl ScriptFlags {
         self.has("allow-oom")
     }
 
-    /// Returns true if the script declares flags, and may write.
     pub(crate) fn is_writer(self) -> bool {
         self.0.is_some() && !self.is_reader()
     }

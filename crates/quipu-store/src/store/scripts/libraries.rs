@@ -67,7 +67,6 @@ impl Libraries {
         ScriptFlags(self.find(function).map(|(function, ..)| function.flags))
     }
 
-    /// Returns the libraries by name.
     pub(crate) const fn all(&self) -> &BTreeMap<String, Arc<Library>> {
         &self.all
     }

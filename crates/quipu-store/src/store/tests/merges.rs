@@ -8,7 +8,6 @@ fn may_remove_a_sum(story: &[String], key: &str) -> bool {
     story.iter().filter(concerns).any(|line| !line.contains("INCR"))
 }
 
-/// Returns a dump without the sums of counters.
 fn without_sums(dump: Option<&String>) -> Option<String> {
     Some(dump?.split("Number(").map(|part| part.split_once("))").map_or(part, |(_, rest)| rest)).collect())
 }

@@ -184,7 +184,6 @@ impl Ids {
         there.iter().filter(is_excluded).for_each(|one| self.add_excluded(one.dot, one.by));
     }
 
-    /// Adds increments of an id.
     fn add(&mut self, id: &[u8], increments: &[Counted]) -> u32 {
         let cell = self.table.find_or_insert(id, IdIncrements::new);
         if let Some(known) = self.table.at_mut(cell) {

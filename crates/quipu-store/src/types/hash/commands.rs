@@ -161,7 +161,6 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     Ok(())
 }
 
-/// Adds to a field of a hash.
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
     let at = Target::field(key, field);
     let total = total_after(store, at, &by);

@@ -45,7 +45,6 @@ impl Fields {
         }
     }
 
-    /// Returns a field as readers see it.
     #[inline]
     pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
         match self {
@@ -68,12 +67,10 @@ impl Fields {
         }
     }
 
-    /// Returns true if a field may have several sums.
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
         if let Self::Small(block) = self { packed::sums_in(block, field) > 1 } else { true }
     }
 
-    /// Returns the sum of an incarnation in a field.
     pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, field, incarnation),

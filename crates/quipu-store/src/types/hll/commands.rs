@@ -13,7 +13,6 @@ use crate::types::{Change, Kind};
 
 const WRONG_TYPE: ErrorReply = ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
-/// Returns the HLL under a key.
 fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     match hll_in_string(store, key)? {
         None => Ok(store.part(key)?.map(HllShares::union)),
@@ -92,7 +91,6 @@ pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, OK)
 }
 
-/// Adds registers to the HLL under a key.
 pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     let registers = wire::encode(registers);
     store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });

@@ -27,7 +27,6 @@ const SHARE: usize = 12_288;
 /// Bits of a hash after those that select the register.
 const BITS: u32 = 50;
 
-/// Returns an HLL with the ranks of a dump.
 pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
     let mut hll = Hll::default();
     for (register, rank) in (0..).zip(ranks).filter(|(_, rank)| **rank > 0) {
@@ -86,7 +85,6 @@ impl HllShares {
         }
     }
 
-    /// Returns the union of all shares that are not removed.
     pub(crate) fn union(&self) -> Hll {
         let mut union = Hll::default();
         self.0.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));

@@ -66,12 +66,10 @@ impl List {
             .map(move |(number, element)| (index(number), element))
     }
 
-    /// Returns the values in a range of indexes.
     pub(crate) fn range(&self, range: Range<usize>) -> impl Iterator<Item = &[u8]> {
         self.elements(range.start).take(range.len()).map(Element::value)
     }
 
-    /// Returns the position of the element at an index.
     pub(crate) fn position(&self, index: usize) -> Option<Position> {
         self.elements(index).next().map(|element| element.position())
     }

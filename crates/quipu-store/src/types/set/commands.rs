@@ -17,7 +17,6 @@ use crate::types::{Change, distinct};
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching.
 pub(crate) const SMALLER: usize = 8;
 
-/// Returns the members of a set, in no particular order.
 fn names(set: Option<&Members>) -> Vec<&[u8]> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }

@@ -142,7 +142,6 @@ impl Members {
         large
     }
 
-    /// Returns the table of the members, unless they are in a block.
     pub(crate) fn table(&self) -> Option<&Table<First>> {
         if let Self::Large(large) = self { Some(&large.table) } else { None }
     }
@@ -177,7 +176,6 @@ impl Members {
         }
     }
 
-    /// All members with their additions.
     fn iter(&self) -> impl Iterator<Item = (&[u8], Additions)> {
         match self {
             Self::Small(block) => Either::Small(block.iter()),
@@ -185,7 +183,6 @@ impl Members {
         }
     }
 
-    /// Returns the additions of one member.
     pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
         let additions = match self {
             Self::Small(block) => block.find(member).ok().map(|entry| block.value(&entry)),
@@ -272,7 +269,6 @@ impl MemberTable {
         }
     }
 
-    /// Takes the additions out that are old.
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, older: &mut Self) {
         for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
             let Some((name, first)) = self.table.at(cell) else { continue };

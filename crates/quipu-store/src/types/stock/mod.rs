@@ -68,7 +68,6 @@ struct StockShare {
 }
 
 impl StockShare {
-    /// Returns the name of the field.
     fn name(&self) -> String {
         name_of(&self.site, self.directory, &self.generation)
     }
@@ -150,7 +149,6 @@ fn name_of(site: &str, directory: u64, generation: &str) -> String {
     format!("{site}:{directory:016x}{generation}")
 }
 
-/// Reads the field of a share.
 fn share_of(field: &str, count: i64) -> Option<StockShare> {
     let (site, rest) = field.rsplit_once(':')?;
     let (directory, generation) = rest.split_at_checked(16)?;
@@ -166,7 +164,6 @@ fn beginning_of(marker: &str) -> Option<u64> {
     u64::from_str_radix(&marker.strip_prefix('@').filter(is_valid)?[..DIGITS], 16).ok()
 }
 
-/// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
     let mut names = fields.counters().map(|(field, _)| std::str::from_utf8(field));
     names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))

@@ -45,7 +45,6 @@ pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
     stocks.filter(|(_, units)| *units > 0).collect()
 }
 
-/// Adds units to this site's share.
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.refresh(name);
     let StockFields { generations, valid, .. } = shares(store, name).unwrap_or_default();
@@ -178,7 +177,6 @@ fn has_reached(store: &Store, generation: &str) -> bool {
     beginning_of(generation).is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
 }
 
-/// Returns the names of the other members and of all linked sites.
 fn other_sites(store: &Store) -> impl Iterator<Item = String> {
     let members =
         store.reserved_pairs().filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));

@@ -115,7 +115,6 @@ impl Group {
         entry.writes().any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
     }
 
-    /// Returns the number of the last delivered entry of an incarnation, or 0.
     pub(super) fn delivered_of(&self, incarnation: Incarnation) -> u64 {
         self.delivered.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
@@ -229,7 +228,6 @@ impl Groups {
         });
     }
 
-    /// Changes a group, if it exists.
     pub(super) fn change(&mut self, name: &[u8], birth: u64, change: impl FnOnce(&mut Group)) {
         self.change_named(name, |named| _ = named.iter_mut().find(|group| group.birth == birth).map(change));
     }
@@ -273,22 +271,18 @@ impl Groups {
 
 /// Reading.
 impl Stream {
-    /// Returns the group with a name.
     pub(crate) fn group(&self, name: &[u8]) -> Option<&Group> {
         self.groups.by_name.get(name)?.last()
     }
 
-    /// Returns the groups that readers see.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.by_name.values().filter_map(|named| named.last())
     }
 
-    /// Returns the number of groups that readers see.
     pub(crate) fn count_groups(&self) -> usize {
         self.groups.by_name.len()
     }
 
-    /// Returns the number of consumers in the groups that readers see.
     pub(crate) const fn count_consumers(&self) -> usize {
         self.groups.consumers
     }
@@ -318,7 +312,6 @@ impl Stream {
 /// The numbers of entries that a group has read and that it lacks, as Redis 7 counts them. They are only
 /// known while no entry was removed beyond the group's place.
 impl Stream {
-    /// Returns the lowest id.
     pub(crate) fn first_id(&self) -> Option<Id> {
         self.id_at(0)
     }

@@ -37,7 +37,6 @@ impl Id {
     pub(crate) const MIN: Self = Self { ms: 0, count: 0 };
     pub(crate) const MAX: Self = Self { ms: u64::MAX, count: u64::MAX };
 
-    /// Returns the id after this one, unless it is the last.
     pub(crate) fn next(self) -> Option<Self> {
         match self.count.checked_add(1) {
             Some(count) => Some(Self { count, ..self }),
@@ -45,7 +44,6 @@ impl Id {
         }
     }
 
-    /// Returns the id before this one, unless it is the first.
     pub(crate) fn previous(self) -> Option<Self> {
         match self.count.checked_sub(1) {
             Some(count) => Some(Self { count, ..self }),

@@ -30,7 +30,6 @@ impl IdSet {
         self.0.is_empty()
     }
 
-    /// Returns the ids from one on.
     pub(super) fn from(&self, id: Id) -> impl Iterator<Item = Id> {
         self.0.from(id).map(|element| element.position())
     }

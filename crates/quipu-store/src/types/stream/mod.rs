@@ -102,19 +102,16 @@ impl Stream {
         self.lasts.iter().map(|(_, id)| *id).chain(self.entries.last()).max().unwrap_or(Id::MIN)
     }
 
-    /// Returns the entries from one id to another.
     pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.entries.from(from).take_while(move |entry| entry.compare(&until).is_le());
         entries.map(|entry| self.entry(&entry))
     }
 
-    /// Returns the entries from one id to another, beginning with the last one.
     pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.entries.back_from(until).take_while(move |entry| entry.compare(&from).is_ge());
         entries.map(|entry| self.entry(&entry))
     }
 
-    /// Returns the id of the entry at an index.
     pub(crate) fn id_at(&self, index: usize) -> Option<Id> {
         self.entries.elements(index).next().map(|entry| entry.position())
     }
@@ -133,7 +130,6 @@ impl Stream {
         Arrival { top: self.top, number: self.arrived }
     }
 
-    /// Returns the place of an id in the order of arrival.
     pub(crate) fn arrival_of(&self, id: Id) -> Arrival {
         let number = self.entries.at(&id).map_or(0, |entry| arrival(&entry));
         self.late_at(number).unwrap_or(Arrival { top: id, number: 0 })
@@ -145,7 +141,6 @@ impl Stream {
         (late.number == number).then_some(late)
     }
 
-    /// Returns the entries that arrived after a place, in the order of arrival.
     pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = StreamEntry<'_>> {
         self.elements_after(place).map(|(_, entry)| self.entry(&entry))
     }

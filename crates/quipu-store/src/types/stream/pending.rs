@@ -43,12 +43,10 @@ impl PendingList {
         self.entries.len()
     }
 
-    /// Returns the entries from an id on.
     pub(crate) fn from(&self, id: Id) -> impl Iterator<Item = Pending<'_>> {
         self.entries.from(id).map(|entry| pending(&entry))
     }
 
-    /// Returns the entry with an id.
     pub(crate) fn at(&self, id: Id) -> Option<Pending<'_>> {
         self.entries.at(&id).map(|entry| pending(&entry))
     }
@@ -58,13 +56,11 @@ impl PendingList {
         Some((self.from(Id::MIN).next()?.id, self.entries.last()?))
     }
 
-    /// Returns the entries of a consumer from an id on.
     pub(crate) fn of(&self, consumer: &[u8], from: Id) -> impl Iterator<Item = Pending<'_>> + use<'_> {
         let ids = self.by_consumer.get(consumer).into_iter().flat_map(move |ids| ids.from(from));
         ids.filter_map(|id| self.at(id))
     }
 
-    /// Returns the number of entries of a consumer.
     pub(crate) fn count_of(&self, consumer: &[u8]) -> usize {
         self.by_consumer.get(consumer).map_or(0, IdSet::len)
     }
@@ -74,7 +70,6 @@ impl PendingList {
         self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.len()))
     }
 
-    /// Returns the entries as they are stored.
     pub(super) const fn stored(&self) -> &Sequence<Added> {
         &self.entries
     }
@@ -159,7 +154,6 @@ impl PendingList {
         }
     }
 
-    /// Adds entries to the indexes.
     fn list(&mut self, owners: &[Owner]) {
         self.contested.extend(owners.iter().filter(|owner| owner.is_contested).map(|owner| owner.id));
         for run in owners.chunk_by(|one, next| one.consumer == next.consumer) {
@@ -168,7 +162,6 @@ impl PendingList {
         }
     }
 
-    /// Removes an entry from the indexes.
     fn unlist(&mut self, id: Id, consumer: &[u8]) {
         self.contested.remove(&id);
         if let Some(ids) = self.by_consumer.get_mut(consumer) {

@@ -52,7 +52,6 @@ impl Stream {
         PortableStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
 
-    /// Returns the stream for a dump.
     pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
         let mut dump = quipu_rdb::Stream {
             last: raw(self.last_id()),

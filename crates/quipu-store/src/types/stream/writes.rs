@@ -28,7 +28,6 @@ pub(crate) fn set_last_id(store: &mut Store, key: &[u8], id: Id, added: Option<u
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
 
-/// Changes the consumer group with a name and a [birth](super::groups::Group::birth).
 pub(crate) fn change_group(store: &mut Store, key: &[u8], name: &[u8], birth: u64, change: GroupChange<'_>) {
     change_stream(store, key, StreamChange::Group { name: Bytes::new(name), birth, change });
 }

@@ -182,7 +182,6 @@ impl Bits {
         self.zeros.extend(other.zeros);
     }
 
-    /// Replaces the dots of all changes.
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
         self.marks.iter_mut().chain(&mut self.latest).for_each(|dot| *dot = name(*dot));
         for list in [&mut self.ones, &mut self.ends] {
@@ -234,7 +233,6 @@ impl Default for Text<'_> {
 }
 
 impl Text<'_> {
-    /// Number of bytes.
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Whole(string) => string.len(),
@@ -242,7 +240,6 @@ impl Text<'_> {
         }
     }
 
-    /// Returns the bytes in a range, as far as there are any.
     pub(crate) fn get(&self, bytes: Range<usize>) -> Cow<'_, [u8]> {
         match self {
             Self::Whole(string) => Cow::Borrowed(within(string, &bytes)),
@@ -252,7 +249,6 @@ impl Text<'_> {
 }
 
 impl Scalar {
-    /// Changes one bit of the string.
     pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, settled: &Settled) {
         let writes: SmallVec<[Dot; 1]> =
             self.writes().map(|write| write.dot).filter(|dot| is_seen(author, *dot)).collect();
@@ -309,7 +305,6 @@ impl Scalar {
     }
 }
 
-/// Returns the bytes of a string in a range, as far as there are any.
 fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
     string.get(bytes.start..bytes.end.min(string.len())).unwrap_or_default()
 }

@@ -106,7 +106,6 @@ impl From<PartialSum> for Increments {
 }
 
 impl Increments {
-    /// Returns the entry as a partial sum, if its sum is an integer.
     fn partial(&self) -> Option<PartialSum> {
         Some(PartialSum { first: self.first, last: self.last, total: self.total.as_integer()? })
     }
@@ -115,7 +114,6 @@ impl Increments {
         Self { first, last, total, removed: (0, Number::ZERO) }
     }
 
-    /// True if some increment is not removed.
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed.0
     }
@@ -126,7 +124,6 @@ impl Increments {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
 
-    /// The sum of the increments that are not removed.
     pub(crate) fn remaining(&self) -> Number {
         self.total.minus(&self.removed.1)
     }
@@ -157,7 +154,6 @@ impl Scalar {
         partials.collect::<Option<PartialSums>>().filter(|partials| !partials.is_empty())
     }
 
-    /// True if there is a value to show.
     #[inline]
     pub(crate) fn is_alive(&self) -> bool {
         let has_bits = || self.bits().is_some_and(Bits::is_alive);
@@ -180,7 +176,6 @@ impl Scalar {
         values + PART * (self.increments().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
     }
 
-    /// Returns true if there are increments of a counter.
     pub(crate) fn has_sums(&self) -> bool {
         !self.increments().is_empty() || !self.folded().is_empty()
     }
@@ -344,7 +339,6 @@ impl Scalar {
         Some(entry.total.clone())
     }
 
-    /// Returns the latest entry of an incarnation.
     pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
         self.entries_of(incarnation).next_back()
     }
@@ -369,7 +363,6 @@ impl Scalar {
         self.entries_of(dot.incarnation()).find(has_it).map(|sum| sum.first)
     }
 
-    /// Returns true if some increment is not folded.
     pub(crate) fn has_increments(&self) -> bool {
         !self.increments().is_empty()
     }
@@ -514,7 +507,6 @@ impl Scalar {
             || self.bits().is_some_and(|bits| bits.has(test))
     }
 
-    /// Returns the time of a write, by its author's clock.
     pub(crate) fn time_of(&self, dot: Dot) -> Option<u64> {
         self.writes().find(|write| write.dot == dot).map(|write| clock(write.at))
     }
@@ -525,7 +517,6 @@ impl Scalar {
         Some((latest.at >> CLOCK_BITS, latest.dot)).filter(|(epoch, _)| *epoch > 0)
     }
 
-    /// Replaces the dots of all changes.
     pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
         self.write.iter_mut().for_each(|write| write.dot = name(write.dot));
         let Some(more) = &mut self.more else { return };

@@ -166,12 +166,10 @@ pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Numbe
     (Some(bytes), sum)
 }
 
-/// Returns the number of sums of a counter in a field.
 pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {
     block.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
 }
 
-/// Returns the sum of an incarnation in a field.
 pub(crate) fn increments_of(
     block: &Block<Scalar>,
     field: &[u8],

@@ -64,7 +64,6 @@ impl Written {
 }
 
 impl Scalar {
-    /// Creates a scalar with one written score.
     pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
         let value = Value::Whole(written.to_bytes()[..].into());
         Self { write: Some(ScalarWrite { dot, at, value }), more: None }

@@ -99,7 +99,6 @@ impl Value {
         }
     }
 
-    /// Returns true if the store lacks the value.
     #[inline]
     pub(crate) fn is_missing(&self) -> bool {
         self.state() == Some(ValueState::Missing)
@@ -113,7 +112,6 @@ impl Value {
         }
     }
 
-    /// Sets the whole value.
     #[inline]
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {

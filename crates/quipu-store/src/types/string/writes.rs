@@ -24,7 +24,6 @@ pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
     }
 }
 
-/// Replaces the content of a key with a string.
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     let hides = store.passed(key) > 0;
     let rank = store.rank(key);

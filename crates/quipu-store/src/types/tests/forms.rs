@@ -77,7 +77,6 @@ fn sorted(reply: Reply) -> Reply {
     Reply::Array(crate::types::sorted(parts.into_iter().map(sorted)))
 }
 
-/// Returns a random command for one of a few keys.
 fn command(rng: &mut fastrand::Rng) -> String {
     let (key, other) = (rng.u8(..3), rng.u8(..3));
     let part = rng.u8(..5);

@@ -30,7 +30,6 @@ impl Pair {
         format!("{number}").repeat(usize::from(number) % self.values.1 + 1).into_bytes()
     }
 
-    /// Returns an index, as a number that counts from either end.
     fn index(&mut self) -> (usize, String) {
         let len = self.list.len();
         let index = self.rng.usize(..len.max(1));

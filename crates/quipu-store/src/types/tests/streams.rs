@@ -12,7 +12,6 @@ fn parts(reply: Reply) -> Vec<Reply> {
     if let Reply::Array(parts) = reply { parts } else { Vec::new() }
 }
 
-/// Returns the ids in a list of entries.
 fn ids(entries: Reply) -> Vec<String> {
     let id = |entry| match parts(entry).swap_remove(0) {
         Reply::Bulk(id) => String::from_utf8(id).unwrap(),
@@ -92,14 +91,12 @@ impl Cluster {
         while (0..9).any(|pair| self.receive(pair / 3, pair % 3)) {}
     }
 
-    /// Gives entries to a consumer.
     fn give(&mut self, count: usize) {
         let store = &mut self.sites[self.home].store;
         let reply = say(store, &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"));
         self.given.extend(ids_read(reply));
     }
 
-    /// Makes another site the home.
     fn move_home(&mut self, to: usize, is_forced: bool) {
         // A move is a change of the old home, so it arrives after everything that this one knew.
         say(&mut self.sites[self.home].store, "INCR moves");
@@ -133,7 +130,6 @@ impl Cluster {
         }
     }
 
-    /// Returns true if the site has received a frame.
     fn receive(&mut self, at: usize, from: usize) -> bool {
         self.seal(from);
         self.seal(at);

@@ -88,7 +88,6 @@ impl SortedSet {
         }
     }
 
-    /// Returns the members in a range of ranks, with their scores.
     pub(crate) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
         match self {
             Self::Small(block) => Either::Small(sorted(block, ranks).into_iter()),
@@ -106,7 +105,6 @@ impl SortedSet {
         }
     }
 
-    /// Returns the whole content of a member.
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => block.find(member).ok().map(|entry| Cow::Owned(block.value(&entry))),
@@ -114,7 +112,6 @@ impl SortedSet {
         }
     }
 
-    /// Returns the increments of an incarnation in a member.
     pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, member, incarnation),
@@ -122,7 +119,6 @@ impl SortedSet {
         }
     }
 
-    /// Returns true if a member may have several sums.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
             Self::Small(block) => packed::sums_in(block, member) > 1,
@@ -148,7 +144,6 @@ impl SortedSet {
     }
 }
 
-/// Returns the members in a range of ranks.
 fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
     let mut members: Vec<_> =
         block.parts().map(|(name, form, value)| (name, score_in(form, value))).collect();

@@ -76,7 +76,6 @@ impl ScoreEntry {
         written.or_else(increments).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
     }
 
-    /// Returns the compact form of one written score, if it has one.
     fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
         Some(Self::Written(rule, Stamp::new(dot, at)?, score.to_le_bytes()))
     }
@@ -93,7 +92,6 @@ impl ScoreEntry {
         }
     }
 
-    /// Returns the score that readers see.
     #[inline]
     pub(crate) fn score(&self) -> Option<f64> {
         match self {
@@ -116,7 +114,6 @@ impl ScoreTable {
         self.order.count(|cell| self.member(cell).is_some_and(|(name, score)| is_before(name, score)))
     }
 
-    /// Returns the members in a range of ranks, with their scores.
     pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
         self.order.range(ranks).filter_map(|cell| self.member(cell))
     }

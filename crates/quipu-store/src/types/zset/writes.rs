@@ -31,7 +31,6 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
     }
 }
 
-/// Removes members from a sorted set.
 pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     if members.is_empty() {
         return;
@@ -41,7 +40,6 @@ pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     store.change(&part(key, ScoreChange::Remove(members)));
 }
 
-/// Adds to a score.
 pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: Number) {
     fold_score(store, key, member);
     let content = store.keys.content(key);

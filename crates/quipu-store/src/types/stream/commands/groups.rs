@@ -28,7 +28,6 @@ const NO_LAST_ID: ErrorReply = ErrorReply::new(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
 );
 
-/// Returns a group of a stream, or the error that there is none.
 pub(crate) fn find_group<'a>(
     store: &'a Store,
     key: &[u8],

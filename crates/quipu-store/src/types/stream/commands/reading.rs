@@ -72,7 +72,6 @@ fn only_for_groups(option: &str) -> ErrorReply {
     format!("ERR The {option} option is only supported by XREADGROUP. You called XREAD instead.").into()
 }
 
-/// Returns the entry with the highest id.
 pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry<'a>> {
     store.part::<Stream>(key).ok()??.range_back(Id::MIN, Id::MAX).next()
 }

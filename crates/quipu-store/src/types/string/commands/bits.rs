@@ -21,7 +21,6 @@ const MAX_GAP: usize = 1024;
 
 const BAD_OFFSET: ErrorReply = ErrorReply::new("ERR bit offset is not an integer or out of range");
 
-/// Parses the position of a bit.
 fn position(text: &[u8]) -> Result<u32> {
     integer(text).ok().and_then(|at| u32::try_from(at).ok()).ok_or(BAD_OFFSET)
 }

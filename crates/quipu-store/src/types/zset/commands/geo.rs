@@ -76,7 +76,6 @@ fn unit(arg: &[u8]) -> Result<f64> {
     choice(arg, &units).ok_or(ErrorReply::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
 }
 
-/// Writes a distance with four decimal places.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the Earth is small enough")]
 fn write_distance(distance: f64, out: &mut dyn Output) {
     let parts = (distance * 10_000.0).round_ties_even() as u64;
@@ -333,7 +332,6 @@ pub(crate) fn search(store: &mut Store, args: Args<'_>, form: Form, out: &mut dy
     keep_scores(store, target, &members, out)
 }
 
-/// Replies with the members in an area.
 pub(crate) fn search_only(store: &Store, args: Args<'_>, form: Form, out: &mut dyn Output) -> Result {
     Search::parse(store, form, false, args)?.write(out);
     Ok(())

@@ -139,7 +139,6 @@ impl<'a> Query<'a> {
         Ok(Self { ends: Ends::parse(by, from, until)?, is_reversed, limit, with_scores })
     }
 
-    /// Returns the members in the range, in the requested order.
     fn members<'b>(&self, set: &'b SortedSet) -> Vec<(&'b [u8], f64)> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.
@@ -172,13 +171,11 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     keep_scores(store, args[0], &owned(members), out)
 }
 
-/// Replies with the number of members in a range.
 pub(crate) fn count_range(store: &Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     reply(out, store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()))
 }
 
-/// Removes the members in a range.
 pub(crate) fn remove_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     let set = store.part::<SortedSet>(args[0])?;
