@@ -137,8 +137,7 @@ fn feed_wal(bytes: &[u8]) {
     }
 }
 
-/// Divides bytes into parts that are not empty. Two bytes before each are its length, and the last part is as
-/// long as there are bytes.
+/// Divides bytes into non-empty parts, each after a two-byte length. The last takes what there is.
 fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk() {

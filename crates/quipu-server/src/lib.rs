@@ -41,9 +41,8 @@
 //! # Ok::<(), quipu_server::StartError>(())
 //! ```
 //!
-//! One thread runs everything that touches the store: clients, links to other sites, periodic work. A second
-//! thread writes to the disk. The changes of one turn of the event loop form one frame, which goes to the log
-//! and to the other sites.
+//! One thread runs all that touches the store: clients, links to other sites, periodic work. A second thread
+//! writes to the disk. The changes of one turn of the event loop form one frame.
 //!
 //! # Layers
 //! Each directory is a layer, and imports only from lower rows. Its `mod.rs` lists files and imports.
@@ -135,8 +134,7 @@ pub struct Ready {
     pub http: Vec<String>,
 }
 
-/// Runs a server until SIGINT or SIGTERM stops it. `ready` is called once the server listens, and `log` with
-/// every later message for the operator.
+/// Runs a server until SIGINT or SIGTERM. Calls `ready` once it listens, and `log` with later messages.
 ///
 /// # Errors
 /// [`StartError`] if the server cannot start, or cannot save its latest changes.

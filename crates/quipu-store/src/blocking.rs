@@ -1,5 +1,4 @@
-//! The condition of a blocked client. The store's commands never wait: if there is no element, the reply is a
-//! null, and the host lets its client wait.
+//! The condition of a blocked client. The store never waits: it replies with a null, and the host waits.
 //!
 //! Imports: `command`, `database`, `keyspace`, `store`, `types`.
 

@@ -33,8 +33,7 @@ const READERS: [Reader; 7] = [
     (b"xrange", &[b"-", b"+"], usize::MAX),
 ];
 
-/// Returns a digest of what readers see under a stored name. Sites that show the same have the same one. This
-/// takes time in proportion to the content.
+/// Returns a digest of what readers see under a stored name, equal at all sites. Takes linear time.
 pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     let mut digest = sha1_smol::Sha1::new();
     for (reader, options, width) in READERS {

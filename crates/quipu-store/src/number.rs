@@ -160,8 +160,7 @@ impl Number {
         }
     }
 
-    /// Parses a number such as `-12.5`, `1.25e3` or `0x1p3`, and rounds it to 17 decimal places. Returns
-    /// `None` if Redis refuses the text.
+    /// Parses `-12.5`, `1.25e3` or `0x1p3`, rounded to 17 places. Returns `None` if Redis refuses the text.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok().filter(|text| text.len() <= LONGEST)?;
         let (is_negative, text) = match text.strip_prefix('-') {
@@ -296,8 +295,7 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
     Some(Number::of_large(units.into()))
 }
 
-/// Parses an integer like Redis. A leading `+`, leading zeros and spaces are errors, so each has one
-/// spelling.
+/// Parses an integer as Redis does: `+`, leading zeros and spaces are errors, so it has one spelling.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let plain = match digits {

@@ -205,8 +205,7 @@ impl<'a> Connection<'a> {
         true
     }
 
-    /// Executes all complete commands in the input. Returns the length of input that the next command needs,
-    /// or `None` if the connection ends.
+    /// Executes all complete commands. Returns the input length that the next needs, or `None` to close.
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
         let now = self.set_time()?;
         self.session.client().note_input(now);

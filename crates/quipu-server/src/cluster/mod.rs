@@ -35,8 +35,7 @@ pub(crate) struct Ranges {
     wanted: BTreeSet<u16>,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range that this server is releasing. It accepts no write even if the other server disappears,
-    /// because its directory is about to be removed.
+    /// The range being released. It takes no write even if the other server fails: its files will go.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,

@@ -69,8 +69,7 @@ pub struct Config {
     pub has_moved: bool,
     /// The treatment of the site that has used the directory under another name.
     pub previous_site: PreviousSite,
-    /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high
-    /// after content was removed.
+    /// Returns the allocated memory in bytes. `None` uses the process's, which can stay high after removals.
     pub allocated: Option<fn() -> u64>,
     /// Password and secret as releases with format 4 read them.
     pub legacy: LegacyCredentials,

@@ -77,9 +77,8 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     Ok(undrained == 0)
 }
 
-/// Moves the homes of a shard to a linked site, and waits until the linked sites and the shared log have all
-/// its changes. They can be results that clients there wait for, or elements that were put back. Returns
-/// false if the shared log lacks some.
+/// Moves the homes of a shard to a linked site, and waits until peers and the shared log have all its
+/// changes. Clients there may await them. Returns false if the shared log lacks some.
 pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let successor = shard.get()?.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
@@ -124,8 +123,7 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
     true
 }
 
-/// Gives the units of all stocks to another site, because nobody could sell them after the end of this one.
-/// Returns false if none can take them yet.
+/// Gives all stock units to another site, or nobody could sell them. Returns false if none can take them.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.store.keys.end() {

@@ -204,8 +204,7 @@ impl Calls {
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
-    /// Returns how many calls ended within 1, 2, 4 and so on microseconds, from the first of them to all. The
-    /// number is estimated from the timed calls.
+    /// Estimates from the timed calls how many ended within 1, 2, 4, … microseconds, from first to all.
     pub(crate) fn doublings(&self) -> Vec<(i64, u64)> {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {

@@ -38,8 +38,7 @@ pub(crate) fn available_memory() -> u64 {
     of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
 }
 
-/// Returns the CPU time of a process or thread in seconds: that of the program, and that of the system for
-/// it. Both are 0 if the system does not report them.
+/// Returns the CPU time of a process or thread in seconds: user and system, or 0 if unknown.
 pub(crate) fn cpu_time(of: &str) -> [f64; 2] {
     let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
     // The program's name comes first, can contain spaces, and ends with a bracket. Times are in centiseconds.

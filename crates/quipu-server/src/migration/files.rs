@@ -80,8 +80,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(listed.iter().map(|file| path.join(file)).collect())
 }
 
-/// Returns the files of a manifest, the base first. A line has names before values:
-/// `file appendonly.aof.1.incr.aof seq 1 type i`.
+/// Returns the files of a manifest, the base first. A line reads `file NAME seq 1 type i`.
 fn listed(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
     for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {

@@ -174,8 +174,7 @@ impl FollowProgress {
         if problems.is_empty() { "OK".to_owned() } else { format!("OK, but {}", problems.join("; ")) }
     }
 
-    /// Waits until the changes up to an offset are executed here. Returns false if the link stays lost, and
-    /// `None` if it has another replication ID.
+    /// Waits until an offset is applied. Returns false for a lost link, `None` for another replication ID.
     fn wait_for(&self, (id, end): &(Option<String>, u64)) -> Option<bool> {
         let mut linked = steady();
         while !self.is_stopped() {

@@ -209,8 +209,7 @@ impl Bucket {
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
 
-    /// Stores a meta message, and removes the earlier chunks that it does not name. Returns its sequence
-    /// number, or `None` if another site was faster.
+    /// Stores a meta message, and removes older chunks. Returns its sequence, or `None` if it lost a race.
     async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, NatsError> {
         let message = PublishMessage::build()
             .payload(meta.to_string().into())

@@ -19,8 +19,7 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 /// Memory that is allocated before the content of a message arrives, in bytes.
 const INITIAL_CAPACITY: usize = 64 << 10;
 
-/// Sends a message, however long that takes. Both ends send heartbeats, so a link whose other end is gone
-/// ends because nothing more is received.
+/// Sends a message, however long that takes. Missing heartbeats end the link if the other end is gone.
 pub(crate) async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
     let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
     writer.write_all(&frame(Vec::new(), &message)?).await?;

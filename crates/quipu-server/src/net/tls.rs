@@ -158,8 +158,7 @@ pub fn connect(
     Ok(StreamOwned::new(connection, TcpStream::connect(address)?))
 }
 
-/// Returns the error for a reply that the protocol of Redis does not have. A port that accepts only TLS
-/// begins it with the first byte of an alert.
+/// Returns the error for a reply that is not RESP. A TLS-only port begins it with an alert's first byte.
 pub fn unreadable(first: u8) -> io::Error {
     let problem =
         if first == ALERT { "the port accepts only TLS" } else { "the reply is not in the Redis protocol" };

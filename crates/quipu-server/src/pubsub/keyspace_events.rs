@@ -1,7 +1,6 @@
 //! Keyspace notifications: messages about what this site's clients did to keys, and about expired keys.
 //!
-//! The events follow from the command and from the state of its keys before and after. Nothing is measured
-//! while `notify-keyspace-events` is empty.
+//! Events follow from the command, and its keys before and after. Disabled events cost nothing.
 
 use std::collections::BTreeSet;
 

@@ -26,8 +26,7 @@ pub(crate) struct Tracking {
     clients: BTreeMap<u64, TrackingMode>,
     /// The maximum number of keys that are remembered.
     max_keys: usize,
-    /// The keys that have changed since the last commit, each with the client that changed it last. Only for
-    /// clients that follow prefixes.
+    /// For clients that follow prefixes: the keys changed since the last commit, with their last writers.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
 }
 

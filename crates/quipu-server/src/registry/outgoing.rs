@@ -135,8 +135,7 @@ impl Outgoing {
         self.holds.update(|holds| holds + 1);
     }
 
-    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait
-    /// for several WALs wait for the last call.
+    /// Sends what the socket takes, and leaves the rest to the task. With several WALs, the last call sends.
     pub(crate) fn release(&self) {
         self.holds.update(|holds| holds.saturating_sub(1));
         if self.holds.get() > 0 {

@@ -1,7 +1,6 @@
 //! The beginning and the end of a link between sites.
 //!
-//! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know
-//! the cluster's secret without revealing it.
+//! A link begins with a command on the client port. Both ends prove the secret without revealing it.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -268,8 +267,7 @@ fn is_expected(shard: &Shard, error: &io::Error) -> bool {
         || !shard.nats().is_some_and(|session| session.is_settled())
 }
 
-/// Tells the linked sites that this one stops, after the published messages that still wait. Returns once
-/// they have acknowledged that, or after a timeout.
+/// Announces the stop to peers, after queued messages. Returns once they acknowledge, or on a timeout.
 pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.get()?.links.all_mut().for_each(Link::announce_stop);
     let mut is_drained = |shard: &Shard, global: &Global| {

@@ -124,8 +124,7 @@ impl Server {
         }
     }
 
-    /// Reads the ACL file at the start, if it is not the one that the cluster has read or written last. A new
-    /// site takes the users of its cluster.
+    /// Reads the ACL file at the start, unless the cluster knows it. A new site takes its cluster's users.
     pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
         let Some(path) = self.global.config.acl_file.clone() else { return Ok(()) };
         let (text, _) = file::read(self.acl.catalog(), &path)?;

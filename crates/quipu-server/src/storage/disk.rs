@@ -194,8 +194,7 @@ impl Disk {
         disk
     }
 
-    /// Appends records to the WAL. The buffer becomes empty. `is_urgent` means that a client waits for the
-    /// WAL.
+    /// Appends records to the WAL, emptying the buffer. `is_urgent` means that a client waits for it.
     pub(crate) fn append(&self, records: &mut Vec<u8>, is_urgent: bool) {
         let state = &self.state;
         state.sent.fetch_add(records.len() as u64, Ordering::Relaxed);

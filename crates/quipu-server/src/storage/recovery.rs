@@ -171,8 +171,7 @@ pub fn repair(
     data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
 }
 
-/// Copies the data directory of a site, which may be running, into a new one. `progress` gets the number of
-/// bytes so far. Returns the size in bytes.
+/// Copies a site's directory, even while it runs. `progress` gets the bytes so far. Returns the total.
 ///
 /// # Errors
 /// [`StartError`] if a directory cannot be used.

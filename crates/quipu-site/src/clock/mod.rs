@@ -1,8 +1,7 @@
 //! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
-//! - **Sites compare their clocks by round trips.** A reading says what the receiver's steady clock showed at
-//!   least when the reading was made. The delay of a link therefore widens the bounds of a measurement, and
-//!   never looks like a wrong clock.
+//! - **Sites compare their clocks by round trips.** A reading has a lower bound of the receiver's steady
+//!   clock. Delay thus only widens the bounds, and is not a wrong clock.
 //! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
 //!   its own. The steady clock says nothing about a start, and can jump together with the wall clock.
 //!

@@ -9,12 +9,10 @@
 //! - **A file whose sync failed is never written or synced again.** The operating system may have dropped
 //!   what the sync was for, and then the next sync succeeds. The [`WalWriter`] keeps everything in memory
 //!   until it is synced. After an error it writes all that to a new file, from the last synced position.
-//! - **A file of the WAL counts only up to the position at which the next one begins.** What was lost after
-//!   that position is never read.
+//! - **A WAL file counts only up to where the next one begins.** What was lost after that is never read.
 //! - **A start treats what it finds after the last synced position in the same way**, because a killed
 //!   process may have left it unsynced. New frames never build on frames that a power cut can take.
-//! - **The file `folder` says what must be there.** Without it, a missing or emptied file would look like a
-//!   new directory, or like one that was written less.
+//! - **The file `folder` says what must be there.** Otherwise a lost file would look like fewer writes.
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`

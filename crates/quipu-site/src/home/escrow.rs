@@ -2,8 +2,7 @@
 //!
 //! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers
 //!   with its version. Once all of that is known here, the site knows exactly what the other one has kept.
-//! - **A buyer is refused only after a round of such requests that began after it had come.** So the units
-//!   are sold, or at sites that cannot be reached.
+//! - **A buyer is refused only after a later round of requests.** The units are then sold, or unreachable.
 //! - **If several sites have buyers, the first by name gets the units.** Otherwise each could starve another.
 //! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 

@@ -281,8 +281,7 @@ impl Readiness {
         peers.with_joining(others).filter(is_ahead).collect()
     }
 
-    /// Returns false if changes can come from elsewhere than the known members: from the shared log, or from
-    /// sites that have joined since a backup.
+    /// Returns false if changes can come from the shared log, or from sites that joined since a backup.
     fn knows_sources(&self, others: &[NodeName], is_early: bool, sources: Sources<'_>) -> bool {
         if sources.replica.uses_shared_log() {
             return sources.is_shared_log_open;

@@ -97,8 +97,7 @@ pub enum Message<'a> {
         /// The encoded version of the other site, with the transfers that it has made and received.
         version: &'a Bytes,
     },
-    /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full
-    /// does not remove them first. Since format 5.
+    /// Keys read lately at the other site, with counts, so that they are not evicted first. Since format 5.
     ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
     /// The other site's clocks, twice a second. Since format 6.
     Clock(Reading),

@@ -77,8 +77,7 @@ pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be
-/// counted already. It is the first command.
+/// Returns true if a first command decides whether its transaction runs: events may be counted already.
 pub fn begins_batch(args: &[&[u8]]) -> bool {
     CommandSpec::find(args).is_some_and(|command| command.begins_batch(&args[1..]))
 }

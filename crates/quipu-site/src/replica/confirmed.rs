@@ -19,8 +19,8 @@ impl Confirmed {
         Self { version, next: None }
     }
 
-    /// Returns the version for a heartbeat. The site's own changes always count: others must know them before
-    /// they remove expired keys.
+    /// Returns a heartbeat's version. Own changes always count: others need them before removing expired
+    /// keys.
     pub(crate) fn advance(&mut self, store: &Store, wal: &dyn Wal) -> VersionVector {
         let written = wal.written();
         if let Some((_, reached)) = self.next.take_if(|(end, _)| *end <= written) {

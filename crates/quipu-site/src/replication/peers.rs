@@ -273,8 +273,7 @@ pub struct Peer {
     read_keys: u64,
 }
 
-/// The [classes](crate::Class) whose earlier messages still wait in a link. The site adds no more to them,
-/// but goes on sending heartbeats.
+/// The [classes](crate::Class) with messages waiting in a link. The site adds none, but sends heartbeats.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     /// True if frames or parts of a snapshot wait.
@@ -342,8 +341,7 @@ impl Peer {
         self.progress.version()
     }
 
-    /// Returns the site's clock at its latest heartbeat of which all changes are known here. It has hidden
-    /// all keys that expire up to this time.
+    /// Returns the site's clock at its last fully known heartbeat. It has hidden all keys expired by then.
     pub(crate) const fn time(&self) -> u64 {
         self.time
     }

@@ -50,8 +50,7 @@ const DAMAGED: &str = "a damaged snapshot";
 const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
     start the site with an empty data directory";
 
-/// Time for which a site may lack changes of the newest snapshot before it loads that, in milliseconds. They
-/// can be in a message that comes later.
+/// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
 const GAP: u64 = 2000;
 
 /// Bounds of the time before the next session, in milliseconds.
@@ -130,8 +129,7 @@ struct Mark {
 /// The beginning of a message's content. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
-    /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the
-    /// cluster that its site founds.
+    /// The cluster's number, or 0 without one. The very first message names the one that its site founds.
     cluster: u64,
     incarnation: ReplicaId,
     /// A number that makes the message unique. Otherwise the loss of what came before could be overlooked.

@@ -16,8 +16,7 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
 
-/// The snapshots that arrive, and those in the data directory. Each of these is named after the position up
-/// to which it covers the WAL.
+/// The snapshots that arrive, and the saved ones, which are named after the WAL position that they cover.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,

@@ -200,8 +200,7 @@ impl History {
         self.index.get(&id).copied()
     }
 
-    /// Returns the dot of a change, if it is known. A sum of unknown increments can only come from damaged
-    /// bytes, and no removal could have seen it.
+    /// Returns the dot of a change, if it is known. Only damaged bytes have sums of unknown increments.
     pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
         let incarnation =
             self.find(incarnation).filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;

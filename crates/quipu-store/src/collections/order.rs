@@ -204,8 +204,7 @@ fn insert_cell(cells: &mut Vec<u32>, at: usize, cell: u32) {
     cells.insert(at, cell);
 }
 
-/// Splits the entries of a full node to which another one comes. If it comes last, the node stays full,
-/// because lists often grow at the end.
+/// Splits a full node for a new entry. For a last one the node stays full: lists often grow at the end.
 fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
     (entries.len() >= FULL).then(|| {
         let second = entries.split_off(if at == entries.len() { at } else { FULL / 2 });

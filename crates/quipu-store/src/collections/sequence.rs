@@ -402,8 +402,7 @@ pub(crate) struct ChunkList<S: SimplePosition> {
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
-    /// The last element, unless it has to be read from the last chunk, and what the next one is compared to.
-    /// Many pushes follow each other.
+    /// The last element, if cached, and what the next one is compared to. Many pushes follow each other.
     last: Option<(S, S::Last)>,
 }
 

@@ -63,8 +63,7 @@ pub struct KeySpec {
     pub access: Access,
 }
 
-/// A way to find keys. For the last three, the command has a [parser](super::CommandSpec::parsed_keys),
-/// because a value can look like a keyword.
+/// A way to find keys. The last three need the command's parser, as a value can look like a keyword.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeySearch {
     /// Fixed positions.

@@ -1,7 +1,6 @@
 //! The specification of a command: all that is known about it without running it.
 //!
-//! In this file, a `call` is the command's name with its arguments, and `args` are the arguments alone. They
-//! include the name of a subcommand.
+//! Here, a `call` is the command's name and its `args`. These include the name of a subcommand.
 
 use crate::database::Database;
 use crate::store::scripts::ScriptSource;

@@ -44,8 +44,7 @@ pub(crate) struct Header {
     pub(crate) increments: u64,
     /// The author's clock in ms since 1970. It has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
-    /// The latest change that the author had seen of each other incarnation, if it is newer than in the
-    /// author's previous frame.
+    /// Each other incarnation's latest change that the author had seen, if newer than in its previous frame.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
 

@@ -13,8 +13,7 @@ pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
     args.len() == 2
 }
 
-/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE]]`: lists the homes, or moves or removes one. The prefix `*`
-/// stands for all keys without another one.
+/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE]]`: lists or changes homes. `*` is the default prefix.
 pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
         [] => return reply(out, list(store)),

@@ -36,8 +36,7 @@ impl Object {
         self.expired.as_ref().map_or(0, |expired| expired.until)
     }
 
-    /// Returns a time after which something can be left that no site needs any more, or 0: hidden values
-    /// beside newer ones, or marks.
+    /// Returns when marks, or hidden values beside newer ones, may no longer be needed, or 0.
     pub(crate) fn cleanup_time(&self) -> u64 {
         if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
     }

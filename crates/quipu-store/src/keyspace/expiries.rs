@@ -157,8 +157,7 @@ impl Expiries {
         self.marks().filter(move |mark| mark.since >= until).map(|mark| mark.dot)
     }
 
-    /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that
-    /// were set after one of these.
+    /// Removes the expiries that the author had seen, except those in `keeps`, and marks set after these.
     pub(crate) fn clear(&mut self, author: &Author<'_>, keeps: &[u64]) {
         if self.0.is_empty() {
             return;

@@ -96,8 +96,7 @@ impl Keyspace {
         }
     }
 
-    /// Takes the counters with pending increments that need more than an integer of 64 bits, each with the
-    /// sum before these increments.
+    /// Takes the counters whose pending increments exceed 64 bits, each with the sum before them.
     pub(crate) fn take_fractions(&mut self) -> Vec<(u32, Number)> {
         std::mem::take(&mut self.fractions)
     }

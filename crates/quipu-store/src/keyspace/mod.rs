@@ -52,8 +52,7 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    /// Returns the number of keys that have a value and have not expired. If many have expired at once, some
-    /// of them can still count.
+    /// Returns the number of live keys. If many have expired at once, some of them can still count.
     pub(crate) const fn visible(&self) -> usize {
         self.alive - self.hidden
     }
@@ -304,8 +303,7 @@ impl Keyspace {
         &mut self.leftovers
     }
 
-    /// Applies a change to a hash, set, sorted set or list without anything else under its key. Returns
-    /// `None` if the general path is needed.
+    /// Applies a change to a collection that is alone in its key. Returns `None` if it needs the slow path.
     fn apply_to_part(
         &mut self,
         cell: u32,

@@ -1,7 +1,6 @@
 //! The content of one key.
 //!
-//! A key holds several types at once if two sites concurrently gave it different ones. Readers see the first
-//! of them, in the order of [`Kind`].
+//! Concurrent writes can give a key several types. Readers see the first, in the order of [`Kind`].
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -328,8 +327,7 @@ impl Object {
         chunk_of(&self.all_parts().map(|part| &**part), OVERHEAD + self.scalar.size(), from, room)
     }
 
-    /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at
-    /// 0, the cells are all there is.
+    /// Returns a range of cells for a snapshot. Only the range from 0 also has the rest of the content.
     pub(crate) fn snapshot(&self, cells: &Range<u32>) -> ObjectSnapshot<'_> {
         let rest = (cells.start == 0).then_some(self);
         let expiries = rest.into_iter().flat_map(|all| all.expiries.iter());

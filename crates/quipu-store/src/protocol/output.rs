@@ -44,8 +44,7 @@ pub trait Output {
     fn map(&mut self, pairs: usize);
     /// The beginning of an unordered list without duplicates.
     fn set(&mut self, length: usize);
-    /// The beginning of a list of pairs that may repeat. Each pair begins with [`pair`](Output::pair). In
-    /// RESP2 it is two parts of the list.
+    /// Begins a list of pairs that may repeat, each after [`pair`](Output::pair). RESP2 flattens them.
     fn pairs(&mut self, pairs: usize);
     /// The beginning of one of the `pairs`.
     fn pair(&mut self);

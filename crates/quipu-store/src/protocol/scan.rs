@@ -68,8 +68,7 @@ impl<'a> Scan<'a> {
         entries.filter(|entry| self.from == 0 && fits(entry)).collect()
     }
 
-    /// Returns the matching ones of the next `count` entries among `cells` that are shown, and the cursor to
-    /// continue from, which is 0 at the end.
+    /// Returns the matches among the next `count` visible entries, and the next cursor, or 0 at the end.
     pub(crate) fn page<'b, V>(
         &self,
         table: &'b Table<V>,

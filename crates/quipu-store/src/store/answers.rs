@@ -56,8 +56,7 @@ impl Answers {
 struct Answered {
     /// No request before this number is open.
     before: u64,
-    /// The first and last numbers of later requests that have a result. A client can wait for long while
-    /// others get theirs, so these are ranges.
+    /// The ranges of later requests that have a result. One client can wait long while others get theirs.
     answered: BTreeMap<u64, u64>,
 }
 

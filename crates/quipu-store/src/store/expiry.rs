@@ -55,8 +55,7 @@ impl ExpirySweep {
     }
 }
 
-/// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns
-/// `None` if nothing can be removed yet.
+/// Returns the expiries that outlive the hidden values written since a time, or `None` if all must stay.
 pub(super) fn kept_expiries(object: &Object, history: &History, since: u64, until: u64) -> Option<Vec<u64>> {
     let written = object.expiries.written(history);
     let passed = object.passed(until);

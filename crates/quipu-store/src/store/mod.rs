@@ -75,8 +75,7 @@ const WRONG: u64 = 60_000;
 /// Time for which ids are remembered by default, in milliseconds: a day.
 const ID_TIME: u64 = 24 * 60 * 60 * 1000;
 
-/// Maximum number of starts with which a site begins to work. The rest of the 65,535 indexes is for sites
-/// that start before they know of each other.
+/// Maximum number of starts. The rest of the 65,535 indexes is for sites that start concurrently.
 const MAX_STARTS: usize = 65_000;
 
 /// Number of starts that causes a warning. Their memory grows with its square, and is 100 MB by then.
@@ -246,8 +245,7 @@ impl Store {
         if self.format < format { Err(refusal().into()) } else { Ok(()) }
     }
 
-    /// Lets the store write a format that every site can read. It never writes an older one afterwards,
-    /// because its content may need the newer one.
+    /// Switches to a format that every site reads. It never goes back, because its content may need it.
     pub fn write_format(&mut self, format: u8) {
         if format > self.format {
             self.seal();
@@ -399,8 +397,7 @@ impl Store {
         self.history.ids().len()
     }
 
-    /// Returns a warning for the operator if the number of starts is high.
-    /// Fails with the reason for which the site must not start.
+    /// Returns a warning if the number of starts is high. Fails with a reason if the site must not start.
     pub fn check_starts(&self) -> Result<Option<String>, String> {
         let starts = self.starts();
         if starts > MAX_STARTS {

@@ -152,15 +152,13 @@ impl Store {
 
 /// Frames.
 impl Store {
-    /// Returns the changes made here since the last call, in order. The host appends them to its WAL and
-    /// sends them to other sites.
+    /// Returns the changes made here since the last call, in order. The host logs and replicates them.
     pub fn take_frames(&mut self) -> impl Iterator<Item = Frame> + '_ {
         self.seal();
         self.outbox.take_sealed()
     }
 
-    /// Applies the changes of a frame, unless they are known or come too early.
-    /// Fails if the bytes are not a frame. The content is then unchanged.
+    /// Applies a frame, unless it is known or too early. Invalid bytes fail and change nothing.
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
@@ -283,8 +281,7 @@ impl Store {
         true
     }
 
-    /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older
-    /// values, which can still arrive.
+    /// Returns the past expiries with their start times. They go on hiding older values, which can arrive.
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
         let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
@@ -336,8 +333,7 @@ impl Store {
         }
     }
 
-    /// Applies all remembered frames to the empty content. What their authors had seen before these frames is
-    /// removed, so it has no effect.
+    /// Applies the remembered frames to the empty content. What preceded them is gone, and has no effect.
     fn apply_again(&mut self) {
         let recent = std::mem::take(&mut self.recent);
         let known = self.history.all_known().to_vec();

@@ -67,8 +67,7 @@ struct SnapshotChunk<'a> {
     keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
 }
 
-/// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk,
-/// unless there is none.
+/// The content unknown to format 4, with its key's index in the chunk. If any, it follows the chunk.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
 /// The approximate size of a chunk, in bytes.
@@ -159,8 +158,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Adds a chunk of the snapshot that this store was restored from.
-    /// Fails if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
+    /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Invalid bytes fail and change nothing.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
         let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;

@@ -1,5 +1,4 @@
-//! Random executions of three sites. Sites with equal versions must have equal content, and counters must
-//! match their history.
+//! Random executions of three sites. Equal versions mean equal content, and counters match their history.
 
 mod bits;
 mod databases;
@@ -313,8 +312,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
             }
         }
         let mut frames = cluster.frames();
-        // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some
-        // cause further frames.
+        // Both get all frames repeatedly: known ones are skipped, early ones wait, and some cause more.
         while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
             let source = &mut cluster.sites[0].store;
             let moved = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);

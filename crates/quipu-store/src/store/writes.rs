@@ -204,8 +204,7 @@ impl Store {
         Some(name)
     }
 
-    /// Replaces a string with one search for the key, if it is a written one without an expiry. Most keys are
-    /// like that. Returns false for any other content.
+    /// Replaces a written string without an expiry, the usual case, in one lookup. Otherwise returns false.
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
         let dot = Dot::new(self.me, self.last_number() + 1);

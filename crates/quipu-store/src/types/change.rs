@@ -57,8 +57,7 @@ pub(crate) enum Change<'a> {
     Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's part of an HLL.
     Hll { key: &'a Bytes, registers: &'a Bytes },
-    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of
-    /// these increments, and had seen all others.
+    /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
     Fold {
         #[serde(borrow)]
         at: Target<'a>,
@@ -112,16 +111,14 @@ pub(crate) enum Change<'a> {
     Result { incarnation: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
     /// Changes one bit of a string. Since format 5.
     Bit { key: &'a Bytes, at: u32, digit: Digit },
-    /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and
-    /// each later one the next. Since format 6.
+    /// Begins a series of fencing tokens at the change `from` of the author, `incarnation`. Since format 6.
     Series { incarnation: ReplicaId, from: u64, token: u64 },
 }
 
 /// The site that decides about the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {
-    /// The number of moves of homes before, and this one. If two sites have moved a home at the same time,
-    /// the higher epoch counts.
+    /// The number of moves of homes, with this one. Of two concurrent moves, the higher epoch wins.
     pub epoch: u64,
     /// The name of the site, or an empty one if every site decides by itself.
     pub site: String,

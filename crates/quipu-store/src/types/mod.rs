@@ -1,7 +1,6 @@
 //! The data types. Each has a directory with its state, its writes and its commands.
 //!
-//! The state is the content of one key, and lies below the keyspace. `writes.rs`, `commands.rs` and
-//! `commands/` use the store, and lie above it.
+//! The state is one key's content, below the keyspace. Writes and commands use the store, above it.
 //!
 //! - `string/`, `counter/`: scalars, which every key can have without further memory.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`], and is listed below.
@@ -49,8 +48,7 @@ pub(crate) use zset::SortedSet;
 
 /// Passes the list of types to a macro: each with its content, and the name that `TYPE` replies with.
 ///
-/// Readers see the first type that has a value. Frames and snapshots contain the place of a type in this
-/// list, so a new type goes to the end.
+/// Readers see the first type that has a value. A type's place is stored, so a new one goes to the end.
 macro_rules! with_types {
     ($generate:path) => {
         $generate! {

@@ -32,8 +32,7 @@ pub(super) fn reset(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Re
     Ok(server.global.latency.reset(names).into())
 }
 
-/// Shows how many calls of each command, or of those that are named, ended within a time. The name of a
-/// container stands for all its subcommands.
+/// Shows the latency histograms of the named commands, or of all. A container means its subcommands.
 pub(super) fn histogram(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
     let is_wanted = |name: &str| {
         let container = name.split('|').next().unwrap_or(name);

@@ -19,8 +19,7 @@ const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
 
 /// `QUIPU.REPLAY BEGIN`, `QUIPU.REPLAY database command [argument ...]` and `QUIPU.REPLAY END`.
 ///
-/// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END`
-/// replies 1 if it must be called again.
+/// An error means that the result differs from that in Redis. `END` replies 1 if it must be called again.
 pub(super) fn replay(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let database = text(args[0]).parse().ok();
     returning_to(server, session, range, |server, session| match (args, database) {

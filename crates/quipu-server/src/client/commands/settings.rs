@@ -181,8 +181,7 @@ const SETTINGS: &[Setting] = &[
     }),
 ];
 
-/// Settings that tune Redis and have no effect here, with the defaults of Redis. Changed values are stored,
-/// because tools read them back.
+/// Redis's settings that have no effect here, with defaults. Changes are stored, as tools read them back.
 const TUNING: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),

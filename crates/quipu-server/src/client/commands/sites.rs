@@ -81,8 +81,7 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
 
 /// Runs a move of a home that only the WAL prevents, as `error` says. Returns false for any other command.
 ///
-/// The move is sent to the other sites without being logged. If this site crashes, its directory's mark makes
-/// it learn of the move before it decides again.
+/// The move is sent unlogged. After a crash, the directory's mark makes the site learn of it first.
 #[cold]
 pub(crate) fn move_home_unlogged(
     server: &mut Server,

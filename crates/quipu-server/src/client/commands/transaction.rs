@@ -94,8 +94,7 @@ fn borrowed(args: &[Vec<u8>]) -> Vec<&[u8]> {
     args.iter().map(Vec::as_slice).collect()
 }
 
-/// Runs a transaction. It is atomic: here because one thread serves all clients, and at other sites because
-/// all its changes are in one frame.
+/// Runs a transaction. It is atomic: one thread serves all clients, and its changes form one frame.
 fn run_queue(
     server: &mut Server,
     session: &mut Session,

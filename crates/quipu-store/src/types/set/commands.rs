@@ -202,8 +202,7 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     reply(out, common(store, keys)?.take(unlimited(limit)).count())
 }
 
-/// Adds members to a set. Adding known ones again protects them from concurrent removals, and is no change
-/// for clients that watch the key.
+/// Adds members. Adding a known one protects it from concurrent removals, and wakes no watcher.
 pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));

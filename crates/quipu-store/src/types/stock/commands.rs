@@ -9,8 +9,7 @@ use crate::types::counter::commands::once::count_once;
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
 
-/// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a
-/// null. A host then asks the other sites.
+/// `QUIPU.STOCK`: sells or shows a stock. With too few units `TAKE` replies null, and the host asks peers.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else { return Err(ErrorReply::MISUSE) };
     let stock = stock_at(store, key)?;

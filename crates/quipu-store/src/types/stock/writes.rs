@@ -78,8 +78,7 @@ pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Opti
     Some(all)
 }
 
-/// Moves units from this site's share to that of another site. Returns false if the other site is not linked,
-/// or this one has too few for now.
+/// Moves units to another site's share. Returns false if that is not linked, or there are too few here.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else { return false };
     let Some(taken) = take_stock(store, name, count) else { return false };

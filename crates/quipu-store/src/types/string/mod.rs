@@ -186,8 +186,7 @@ impl Scalar {
         self.insert(ScalarWrite { dot: author.dot, at, value: Value::Whole(value.into()) });
     }
 
-    /// Replaces everything that the author had seen with a patched value: that of the write `base`, or an
-    /// empty one, with `bytes` from `from` on.
+    /// Replaces all that the author had seen by the value of `base`, or an empty one, with `bytes` at `from`.
     pub(crate) fn patch(
         &mut self,
         author: &Author<'_>,

@@ -7,8 +7,7 @@
 //! | 2 | sums of a counter | how many, sums |
 //! | 3 | the same on a written value | how many, sums, and a value in form 1 |
 //!
-//! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied
-//! without decoding the field.
+//! Concurrent values, which are rare and brief, have no encoding. Usual changes need no decoding.
 
 use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};

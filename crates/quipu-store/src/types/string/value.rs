@@ -28,8 +28,7 @@ const SPARE: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ScalarWrite {
     pub(crate) dot: Dot,
-    /// Wall-clock time of the author in milliseconds, and above its [bits](CLOCK_BITS) the epoch of a home.
-    /// Decides between concurrent writes.
+    /// The author's time in ms, with a home's epoch above its [bits](CLOCK_BITS). Orders concurrent writes.
     pub(crate) at: u64,
     pub(crate) value: Value,
 }

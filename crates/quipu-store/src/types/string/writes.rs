@@ -40,8 +40,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     }
 }
 
-/// Changes a bit of a string. `old` is the present bit, and `length` that of the string. Other sites can
-/// change other bits at the same time.
+/// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
 pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old, length): (bool, usize)) {
     let byte = (at / 8) as usize;
     let is_counter = store.get(key).is_some_and(|content| match content {
@@ -73,8 +72,7 @@ pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old
     }
 }
 
-/// Removes a key that has expired, if it has a string. All bits of a string are as old as the last one, so a
-/// new bit would bring the others back.
+/// Removes an expired string. All its bits are as old as the last, so a new one would bring them back.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
     let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
     if store.passed(key) > 0 && store.get(key).is_none() && store.keys.object(key).is_some_and(has_string) {
@@ -82,8 +80,7 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Writes bytes into a string from a position on, and returns its new length. Zeros fill a gap before them.
-/// The key keeps its expiry.
+/// Writes bytes at an offset, and returns the new length. Zeros fill a gap, and the expiry stays.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) -> usize {
     store.refresh(key);
     if store.format() >= PATCHES && from > GAP && base_of(store, key).is_none() {
@@ -129,8 +126,7 @@ fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     })
 }
 
-/// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and
-/// among these the higher epoch counts.
+/// Writes a string that the home has decided. It beats concurrent values, and higher epochs beat it.
 pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     let before = store.homes.set_deciding(true);
     write_string(store, key, value, keeps_expiry);

@@ -53,8 +53,7 @@ pub(crate) enum ScoreChange<'a> {
     Increment { member: &'a Bytes, total: Number, by: Number },
     /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
-    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of
-    /// these increments, and had seen all others.
+    /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
 

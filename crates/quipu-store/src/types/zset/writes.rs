@@ -15,8 +15,7 @@ use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change};
 
-/// Writes scores. Writing the same ones again protects the members from concurrent removals, and is no change
-/// for clients that watch the key.
+/// Writes scores. Repeating one protects its member from concurrent removals, and wakes no watcher.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
     let set = if store.is_observed() { store.get(key) } else { None };
     let set = set.and_then(Content::part::<SortedSet>);
