@@ -103,7 +103,7 @@ use crate::lifecycle::{background, start, stop};
 use crate::net::limits;
 use crate::net::tls::Certificates;
 use crate::server::Startup;
-use crate::shard::global::Global;
+use crate::shard::Global;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule};
 pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};

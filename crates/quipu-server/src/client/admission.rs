@@ -8,10 +8,8 @@ use super::fan_out::Routed;
 use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
-use crate::server::Server;
-use crate::server::handle::ServerHandle;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::server::{Server, ServerHandle};
+use crate::shard::{Global, Shard};
 use crate::tasks::POLL_INTERVAL;
 
 /// The decision about a command.

@@ -20,11 +20,9 @@ use super::wait_for::WaitFor;
 use crate::net::framing::first_message;
 use crate::net::limits::set_keepalive;
 use crate::net::stream::{ReadEnd, open};
-use crate::registry::buffers::Buffer;
-use crate::registry::client::{Block, Client, Push};
-use crate::registry::outgoing::Outgoing;
+use crate::registry::{Block, Buffer, Client, Outgoing, Push};
 use crate::replication::handshake::{self, Transport};
-use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
+use crate::server::{ServerHandle, ShardHandle, ShardMoved};
 use crate::status::prometheus;
 use crate::tasks::{POLL_INTERVAL, isolate};
 

@@ -5,8 +5,7 @@ use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_k
 use super::commands::{self, Response, Result};
 use super::session::Session;
 use crate::server::Server;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::shard::{Global, Shard};
 use crate::slots::slot;
 
 /// The number of bits of a cursor of `SCAN` within a shard. The others are the number of the range.

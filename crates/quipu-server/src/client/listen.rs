@@ -9,7 +9,7 @@ use tokio::task::spawn_local;
 
 use super::connection;
 use crate::net::stream::accept;
-use crate::server::handle::ServerHandle;
+use crate::server::ServerHandle;
 use crate::{Config, StartError};
 
 /// Number of further ports that are tried if the requested one is in use.

@@ -24,14 +24,9 @@ use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
 use crate::net::resp::Writer;
 use crate::pubsub::channels::Subscriptions;
-use crate::registry::buffers::Buffer;
-use crate::registry::client::{Client, ClientState, Push};
-use crate::registry::outgoing::Outgoing;
-use crate::server::Server;
-use crate::server::handle::ShardMoved;
-use crate::server::shards::Shards;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::registry::{Buffer, Client, ClientState, Outgoing, Push};
+use crate::server::{Server, ShardMoved, Shards};
+use crate::shard::{Global, Shard};
 use dependencies::Dependencies;
 
 /// The state of `CLIENT REPLY`.

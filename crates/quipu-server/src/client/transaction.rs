@@ -2,7 +2,7 @@
 
 use quipu_store::{CommandSpec, Store};
 
-use crate::server::shards::Shards;
+use crate::server::Shards;
 
 /// A client's transaction, and the keys that it watches.
 #[derive(Default)]

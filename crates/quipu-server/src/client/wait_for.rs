@@ -9,8 +9,7 @@ use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::shard::{Global, Shard};
 
 /// The error for a command whose outcome is unknown.
 const UNKNOWN: &str =

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use super::Ranges;
 use super::holders::Holder;
 use crate::net::resp::hex;
-use crate::registry::client::Client;
+use crate::registry::Client;
 use crate::slots::{Range, slot};
 
 /// The errors for keys of several slots.

@@ -14,11 +14,8 @@ use crate::client::connection::Connection;
 use crate::client::session::Session;
 use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, WriteEnd};
-use crate::registry::buffers::Buffer;
-use crate::registry::client::Client;
-use crate::registry::outgoing::Outgoing;
-use crate::server::Server;
-use crate::server::handle::ServerHandle;
+use crate::registry::{Buffer, Client, Outgoing};
+use crate::server::{Server, ServerHandle};
 use crate::tasks::Boxed;
 
 /// The memory for converting replies to JSON: twice the limit of the replies, within these bounds.

@@ -24,8 +24,7 @@ use super::json::{Object, Reply, Text, read_replies};
 use super::problem::Problem;
 use crate::net::resp::encode;
 use crate::pubsub::tracking::{Scope, TrackingMode};
-use crate::registry::buffers::Buffer;
-use crate::registry::client::Push;
+use crate::registry::{Buffer, Push};
 
 /// Maximum bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
 const MAX_BACKLOG: usize = 8 << 20;

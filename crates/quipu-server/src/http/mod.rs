@@ -48,9 +48,8 @@ use self::timeouts::{TimedWriter, read_body};
 use crate::config::network::Http;
 use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};
-use crate::registry::buffers::{Buffer, Buffers};
-use crate::registry::client::Client;
-use crate::server::handle::ServerHandle;
+use crate::registry::{Buffer, Buffers, Client};
+use crate::server::ServerHandle;
 use crate::tasks::{Boxed, block_on, isolate, spawn};
 
 /// The timeout of [`serve_router`].

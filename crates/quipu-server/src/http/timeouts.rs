@@ -14,7 +14,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
 use super::problem::Problem;
 use crate::net::stream::WriteEnd;
-use crate::registry::buffers::{Buffer, Buffers};
+use crate::registry::{Buffer, Buffers};
 
 /// The maximum size of a request's body, in bytes.
 const MAX_BODY: usize = 64 << 20;

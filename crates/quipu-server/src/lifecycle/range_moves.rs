@@ -17,8 +17,7 @@ use crate::error::StartError;
 use crate::replication::{discovery, shared_log};
 use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::shard::{Global, Shard};
 use crate::small_map::SmallMap;
 use crate::tasks::spawn;
 

@@ -14,13 +14,11 @@ use tokio::time::sleep;
 use crate::clock;
 use crate::cluster::Ranges;
 use crate::error::StartError;
-use crate::registry::buffers::Buffer;
+use crate::registry::Buffer;
 use crate::replication::handshake::close_all;
 use crate::replication::{discovery, shared_log};
-use crate::server::Server;
-use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::server::{Server, ServerHandle, ShardHandle, ShardMoved};
+use crate::shard::{Global, Shard};
 use crate::storage::files::Directory;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 

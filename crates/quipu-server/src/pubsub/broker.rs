@@ -9,7 +9,7 @@ use super::channels::{Channels, Subscriptions};
 use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
 use super::keyspace_events::{Events, Notifier};
-use crate::registry::client::Client;
+use crate::registry::Client;
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
 #[derive(Default)]

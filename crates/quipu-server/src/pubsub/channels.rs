@@ -9,7 +9,7 @@ use quipu_site::Message;
 
 use crate::clock::steady;
 use crate::net::signal::Signal;
-use crate::registry::client::{Client, Push};
+use crate::registry::{Client, Push};
 
 /// One value for channels, and one for patterns. The index is 1 for patterns.
 type ByKind<T> = [T; 2];

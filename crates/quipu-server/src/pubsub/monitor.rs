@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::registry::client::{Client, Push};
+use crate::registry::{Client, Push};
 
 /// The clients that use `MONITOR`.
 #[derive(Default)]

@@ -7,9 +7,7 @@ use std::rc::Rc;
 
 use quipu_store::{Stale, Store};
 
-use crate::registry::Clients;
-use crate::registry::buffers::Buffer;
-use crate::registry::client::{Client, Push};
+use crate::registry::{Buffer, Client, Clients, Push};
 
 /// The maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;

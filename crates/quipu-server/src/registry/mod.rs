@@ -16,8 +16,10 @@ use std::rc::Rc;
 
 use crate::config::Config;
 use crate::logging::{Level, Logger};
-use buffers::{Budget, Buffers};
-use client::Client;
+use buffers::Budget;
+pub(crate) use buffers::{Buffer, Buffers};
+pub(crate) use client::{Block, Client, ClientState, Push};
+pub(crate) use outgoing::{HeldReplies, Outgoing};
 
 /// All connected clients.
 pub(crate) struct Clients {

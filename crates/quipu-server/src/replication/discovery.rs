@@ -9,8 +9,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::cluster::Ranges;
 use crate::nats::error::{NatsError, failed};
 use crate::nats::{NatsSession, SHORT_TIMEOUT};
-use crate::server::Server;
-use crate::server::handle::{ServerHandle, ShardHandle};
+use crate::server::{Server, ServerHandle, ShardHandle};
 use crate::shard::Shard;
 
 /// The interval between two announcements of a server.

@@ -28,9 +28,8 @@ use crate::net::resp::encode;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
 use crate::net::tls::name_of;
 use crate::pubsub::feed::Feed;
-use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::server::{ServerHandle, ShardHandle, ShardMoved};
+use crate::shard::{Global, Shard};
 use crate::tasks::spawn;
 
 /// The maximum size of a message before the other end is authenticated, in bytes.

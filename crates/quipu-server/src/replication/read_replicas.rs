@@ -15,7 +15,7 @@ use crate::clock::steady;
 use crate::nats::NatsSession;
 use crate::nats::error::{FailureKind, NatsError, failed};
 use crate::net::framing::frame;
-use crate::server::handle::ShardHandle;
+use crate::server::ShardHandle;
 
 /// The first format whose releases know batches. Earlier ones get each message on its own.
 const BATCH_FORMAT: u8 = 6;

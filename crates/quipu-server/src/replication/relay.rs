@@ -19,7 +19,7 @@ use crate::net::resp::{encode, write_command};
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::pubsub::feed::{Feed, Route};
 use crate::pubsub::missed::is_published;
-use crate::server::handle::ServerHandle;
+use crate::server::ServerHandle;
 use crate::tasks::spawn;
 
 /// The size of one write, in bytes.

@@ -16,7 +16,7 @@ use crate::nats::NatsSession;
 use crate::nats::engine::Engine;
 use crate::nats::error::{FailureKind, NatsError};
 use crate::net::framing::SILENCE;
-use crate::server::handle::{ShardHandle, ShardMoved};
+use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
 use crate::tasks::{Boxed, TICK, spawn};
 

@@ -13,9 +13,8 @@ use tokio::time::{sleep, timeout};
 use crate::clock::{instant, steady};
 use crate::link::state::{AfterBatch, BATCH, HEARTBEAT_INTERVAL, Link, Received, SiteStatus};
 use crate::net::framing::receive_bytes;
-use crate::server::handle::ShardHandle;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::server::ShardHandle;
+use crate::shard::{Global, Shard};
 
 /// The minimum time between two small batches. Under load, fewer and larger messages cost less.
 const MIN_INTERVAL: Duration = Duration::from_millis(2);

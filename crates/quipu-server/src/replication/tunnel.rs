@@ -18,7 +18,7 @@ use super::handshake::{self, Transport};
 use crate::nats::error::{NatsError, failed};
 use crate::nats::{NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
-use crate::server::handle::ShardHandle;
+use crate::server::ShardHandle;
 use crate::tasks::spawn;
 
 /// The maximum number of bytes of one message.

@@ -11,8 +11,7 @@ use tokio::time::sleep;
 
 use super::Server;
 use crate::nats::error::NatsError;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::shard::{Global, Shard};
 use crate::tasks::{POLL_INTERVAL, poll_until};
 
 /// The server, as its tasks share it.

@@ -30,12 +30,11 @@ use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
 use crate::pubsub::tracking::TrackingMode;
-use crate::registry::client::Client;
-use crate::shard::Shard;
-use crate::shard::global::Global;
-use handle::ShardMoved;
+use crate::registry::Client;
+use crate::shard::{Global, Shard};
+pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use replicated::Merged;
-use shards::Shards;
+pub(crate) use shards::Shards;
 
 /// The state of a running server.
 pub(crate) struct Server {

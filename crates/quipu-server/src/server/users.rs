@@ -8,8 +8,8 @@ use quipu_store::CommandSpec;
 
 use super::Server;
 use crate::acl::{Acl, Denial, Occasion, User, denial_error, file, store_user};
-use crate::registry::client::Client;
-use crate::shard::global::Global;
+use crate::registry::Client;
+use crate::shard::Global;
 use crate::shard::script::gauges;
 
 /// The first format in which `FLUSHALL` leaves the reserved key.

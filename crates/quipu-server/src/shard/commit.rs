@@ -11,7 +11,7 @@ use super::backlog::max_unsynced;
 use super::global::Global;
 use crate::clock::{now, steady};
 use crate::config::{Config, Fsync};
-use crate::registry::outgoing::Outgoing;
+use crate::registry::Outgoing;
 use crate::storage::disk::DiskProgress;
 use crate::storage::wal::FileWal;
 

@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use quipu_site::{Outcome, Task};
 use quipu_store::{Store, ordered};
 
-use crate::registry::client::{Block, Client};
+use crate::registry::{Block, Client};
 
 /// The maximum number of queues that are shown. The one that was used first makes room.
 const MAX_QUEUES: usize = 100;

@@ -13,8 +13,7 @@ use crate::link::state::Link;
 use crate::metrics::process::{cpu_time, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
-use crate::server::Server;
-use crate::server::shards::Shards;
+use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
 /// The version of Redis whose commands and errors the server imitates.

@@ -15,8 +15,7 @@ use quipu_crdt::NodeName;
 use quipu_site::IN_SYNC;
 use quipu_store::{Lookups, ordered};
 
-use crate::server::Server;
-use crate::server::shards::Shards;
+use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
 /// The name under which the state of the shared log is logged, as that of a link.

@@ -9,9 +9,8 @@ use quipu_store::Policy;
 use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::process::cpu_time;
-use crate::registry::client::Client;
-use crate::server::Server;
-use crate::server::shards::Shards;
+use crate::registry::Client;
+use crate::server::{Server, Shards};
 use crate::shard::Shard;
 use crate::small_map::SmallMap;
 

@@ -22,11 +22,13 @@ mod sequence;
 mod slab;
 mod table;
 
-pub(crate) use block::Block;
+pub(crate) use block::{BYTES, Block, BlockEntry, ENTRIES, OVERHEAD, Origin, Packed};
 pub(crate) use cells::Cells;
+pub(crate) use chunk::{Element, SimplePosition, Write};
 pub(crate) use container::Container;
 pub(crate) use either::Either;
 pub use lazy_free::LazyFree;
+pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
 pub(crate) use slab::Slab;
 pub(crate) use table::Table;

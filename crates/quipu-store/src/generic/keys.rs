@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::databases::{SAME, name_in};
 use super::dump::copy_part;
-use crate::collections::block::ENTRIES;
+use crate::collections::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{

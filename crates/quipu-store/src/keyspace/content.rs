@@ -21,12 +21,13 @@ use quipu_rdb::{mark, put_text};
 use super::expiries::NEVER;
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
 use crate::causal::{History, Incarnation};
-use crate::collections::block::OVERHEAD;
-use crate::collections::{Container, Slab};
+use crate::collections::{Container, OVERHEAD, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::string::{Increments, Scalar, Text, Visible};
-use crate::types::{AnyPart, AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
+use crate::types::{
+    AnyPart, AnySnapshot, Fields, Increments, Kind, List, Members, Part, Scalar, SortedSet, Target, Text,
+    Typed, Visible,
+};
 
 /// The part of a key that the table stores.
 #[derive(Clone, Copy)]

@@ -16,9 +16,7 @@ use super::expiries::NEVER;
 use super::object::{Env, Object};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::ordered;
-use crate::types::change::FreedIncrements;
-use crate::types::string::{Increments, Scalar};
-use crate::types::{AnyPart, Fields, Members, Parts, Target};
+use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
 
 /// Hidden values of a key.
 #[derive(Clone, Default)]

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use super::Keyspace;
 use super::object::Object;
 use crate::causal::{Dot, History};
-use crate::types::string::Visible;
-use crate::types::{Ids, Typed};
+use crate::types::{Ids, Typed, Visible};
 
 /// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;

@@ -23,8 +23,7 @@ use std::ops::Bound;
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation};
-use crate::collections::lazy_free::Garbage;
-use crate::collections::{Cells, Container, LazyFree, Table};
+use crate::collections::{Cells, Container, Garbage, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};

@@ -11,16 +11,14 @@ use serde::{Deserialize, Serialize};
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
-use crate::collections::Container;
-use crate::collections::block::OVERHEAD;
+use crate::collections::{Container, OVERHEAD};
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::string::value::clock;
-use crate::types::string::{Bits, PartialSums, Scalar};
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Change, Fields, HllShares, Kind, Members, Part, Parts,
-    Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, Fields, HllShares, Kind, Members, Part,
+    PartialSums, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.

@@ -15,9 +15,8 @@ use crate::causal::Dot;
 use crate::database::key_at;
 use crate::format::SERIES;
 use crate::keyspace::Content;
-use crate::types::Change;
-use crate::types::change::Home;
 use crate::types::string::value::CLOCK_BITS;
+use crate::types::{Change, Home};
 
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";

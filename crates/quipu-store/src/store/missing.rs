@@ -6,7 +6,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::causal::{Dot, History};
 use crate::keyspace::{Keyspace, Object};
-use crate::types::string::Scalar;
+use crate::types::Scalar;
 
 /// A value, and the change that made it.
 pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);

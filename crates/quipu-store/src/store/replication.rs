@@ -15,8 +15,7 @@ use crate::format::TIMED;
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object};
 use crate::number::Number;
-use crate::types::string::Scalar;
-use crate::types::{Change, Target};
+use crate::types::{Change, Scalar, Target};
 
 /// The result of receiving a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,9 +12,7 @@ use smallvec::SmallVec;
 use crate::causal::{Dot, History, Incarnation};
 use crate::keyspace::{Content, Object};
 use crate::number::Number;
-use crate::types::change::{FreedIncrements, SeenSum, SeenSums};
-use crate::types::string::Scalar;
-use crate::types::{Fields, SortedSet, Target};
+use crate::types::{Fields, FreedIncrements, Scalar, SeenSum, SeenSums, SortedSet, Target};
 
 /// [`SeenSums`], owned while the store changes.
 pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;

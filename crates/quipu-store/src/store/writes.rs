@@ -17,9 +17,8 @@ use crate::keyspace::{Content, Expiry, NEVER, Object};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::stock::is_stock;
-use crate::types::string::Visible;
 use crate::types::zset::ScoreChange;
-use crate::types::{AnyChange, Change, Fields, Ids, Target};
+use crate::types::{AnyChange, Change, Fields, Ids, Target, Visible};
 
 /// The writing of a data type's whole value under a key without content. Each type in the list implements it.
 pub(crate) trait Portable {

@@ -34,7 +34,7 @@ use smallvec::SmallVec;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::Container;
 use change::FieldSum;
-pub(crate) use change::{Change, Target};
+pub(crate) use change::{Change, FreedIncrements, Home, SeenSum, SeenSums, Target};
 pub(crate) use counter::ids::Ids;
 pub(crate) use hash::Fields;
 pub(crate) use hll::HllShares;
@@ -42,6 +42,7 @@ pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
 pub(crate) use stream::{Stream, StreamEntry};
+pub(crate) use string::{Bits, Increments, PartialSums, Scalar, Text, Visible};
 #[cfg(test)]
 pub(crate) use tests::Notes;
 pub(crate) use zset::SortedSet;

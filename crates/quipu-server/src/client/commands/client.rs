@@ -2,7 +2,7 @@
 
 use super::{OK, Response, Result, SYNTAX, integer, is, text, timeout, wrong_subcommand};
 use crate::client::session::{ReplyMode, Session};
-use crate::registry::client::{Block, Client};
+use crate::registry::{Block, Client};
 use crate::server::Server;
 
 /// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.

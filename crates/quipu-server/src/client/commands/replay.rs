@@ -12,7 +12,7 @@ use crate::client::session::Session;
 use crate::migration::import::destination;
 use crate::migration::state::MAX_RELEASED;
 use crate::server::Server;
-use crate::shard::global::Global;
+use crate::shard::Global;
 use crate::slots::slot;
 
 const CROSS_SHARD: &str = "ERR the command reads a key of another shard";

@@ -12,7 +12,7 @@ use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::client::wait_for::WaitFor;
 use crate::clock::now;
-use crate::registry::client::Block;
+use crate::registry::Block;
 use crate::server::Server;
 use crate::shard::Shard;
 

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use quipu_site::Wal;
 
 use crate::config::Config;
-use crate::registry::outgoing::Outgoing;
-use crate::server::shards::Shards;
+use crate::registry::Outgoing;
+use crate::server::Shards;
 use crate::shard::Shard;
 
 /// The shards that a client's commands have used since its replies were last handed over.

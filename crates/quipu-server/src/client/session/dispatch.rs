@@ -8,7 +8,7 @@ use crate::client::commands::{self, Result, sites};
 use crate::client::fan_out::{self, Routed};
 use crate::client::pipeline::{OUTPUT, Stop};
 use crate::clock;
-use crate::registry::client::Client;
+use crate::registry::Client;
 use crate::server::Server;
 
 impl Session {

@@ -13,13 +13,11 @@ use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
-use crate::registry::client::Client;
-use crate::server::Server;
-use crate::server::handle::ShardMoved;
+use crate::registry::Client;
 use crate::server::users::AclCheck;
-use crate::shard::Shard;
-use crate::shard::global::Global;
+use crate::server::{Server, ShardMoved};
 use crate::shard::script::gauges;
+use crate::shard::{Global, Shard};
 
 /// The time after which a pipeline of scripts lets other clients run.
 const MAX_TURN: Duration = Duration::from_millis(50);

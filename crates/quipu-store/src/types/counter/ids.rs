@@ -18,8 +18,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
-use crate::collections::block::OVERHEAD;
-use crate::collections::{Container, Table};
+use crate::collections::{Container, OVERHEAD, Table};
 use crate::number::Number;
 use crate::types::change::FieldSum;
 use crate::types::string::mark;

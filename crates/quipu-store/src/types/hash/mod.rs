@@ -14,8 +14,7 @@ use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, History, Incarnation};
-use crate::collections::block::OVERHEAD;
-use crate::collections::{Cells, Either, Table};
+use crate::collections::{Cells, Either, OVERHEAD, Table};
 use crate::types::string::Visible;
 
 /// Maximum number of fields, and length of a name or value, of a hash that Redis stores as a listpack.

@@ -16,8 +16,7 @@ use serde_bytes::Bytes;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate, put_texts};
 use crate::causal::{Author, History};
-use crate::collections::Sequence;
-use crate::collections::chunk::{Element, Write};
+use crate::collections::{Element, Sequence, Write};
 use position::{Position, Step, mark_of};
 
 /// Elements that are added together. They take memory for a moment.

@@ -8,7 +8,7 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
-use crate::collections::chunk::{SimplePosition, Write};
+use crate::collections::{SimplePosition, Write};
 use crate::varint::{read, unzigzag, write, zigzag};
 
 /// The position is that of the previous element with the next index.

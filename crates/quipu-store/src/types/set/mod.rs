@@ -14,8 +14,7 @@ use smallvec::SmallVec;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate, put_texts};
 use crate::causal::{Author, Dot, History, Sides};
-use crate::collections::block::{ENTRIES, OVERHEAD, Origin, Packed};
-use crate::collections::{Block, Container, Either, Table};
+use crate::collections::{Block, Container, ENTRIES, Either, OVERHEAD, Origin, Packed, Table};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const SMALL: usize = 512;

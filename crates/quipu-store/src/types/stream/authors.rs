@@ -11,8 +11,7 @@ use super::id::{Added, Id};
 use super::id_set::IdSet;
 use super::{Stream, first_write};
 use crate::causal::{Dot, Incarnation};
-use crate::collections::Sequence;
-use crate::collections::chunk::{Element, Write};
+use crate::collections::{Element, Sequence, Write};
 
 /// Maximum number of entries walked to find a group's lag. A stream whose groups keep up needs no index.
 const MAX_WALKED: usize = 64;

@@ -14,8 +14,7 @@ use super::id::{Added, Arrival, Id};
 use super::pending::PendingList;
 use super::{Stream, first_write};
 use crate::causal::{Author, Dot, History, Incarnation};
-use crate::collections::Container;
-use crate::collections::chunk::Element;
+use crate::collections::{Container, Element};
 use crate::ordered;
 
 /// Most entries that a group's place advances with another site's delivery, besides those delivered.

@@ -10,7 +10,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
-use crate::collections::chunk::{SimplePosition, Write};
+use crate::collections::{SimplePosition, Write};
 use crate::types::list::position::mark_of;
 use crate::varint::{read, unzigzag, write, zigzag};
 

@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 
 use super::id::Id;
 use crate::causal::Incarnation;
-use crate::collections::chunk::{Element, SimplePosition, Write};
-use crate::collections::{Container, Sequence};
+use crate::collections::{Container, Element, Sequence, SimplePosition, Write};
 use crate::varint::{read, write};
 
 #[derive(Clone, Default)]

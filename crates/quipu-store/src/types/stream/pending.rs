@@ -11,8 +11,7 @@ use smallvec::SmallVec;
 use super::id::{Added, Id};
 use super::id_set::IdSet;
 use crate::causal::{Author, Dot};
-use crate::collections::chunk::{Element, Write};
-use crate::collections::{Container, Sequence};
+use crate::collections::{Container, Element, Sequence, Write};
 use crate::varint::{take, write};
 
 /// An entry that was delivered and not acknowledged.

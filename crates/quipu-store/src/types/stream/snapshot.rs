@@ -12,10 +12,7 @@ use super::groups::{Group, Groups};
 use super::id::{Arrival, Id};
 use super::pending::PendingList;
 use crate::causal::{Dot, History, Sides};
-use crate::collections::block::ENTRIES;
-use crate::collections::chunk::Write;
-use crate::collections::lazy_free::LARGE;
-use crate::collections::{Container, Sequence};
+use crate::collections::{Container, ENTRIES, LARGE, Sequence, Write};
 use crate::ordered;
 
 /// A part of a stream in a snapshot of the store.

@@ -12,8 +12,7 @@
 use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
-use crate::collections::Block;
-use crate::collections::block::{BYTES, BlockEntry, ENTRIES, Origin, Packed};
+use crate::collections::{BYTES, Block, BlockEntry, ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};

@@ -1,6 +1,6 @@
 //! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both must do the same.
 
-use crate::collections::block::{BYTES, ENTRIES};
+use crate::collections::{BYTES, ENTRIES};
 use crate::testing::{id, say};
 use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 

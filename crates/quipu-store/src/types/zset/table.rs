@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::causal::{Author, Dot, Incarnation};
-use crate::collections::Table;
-use crate::collections::block::OVERHEAD;
 use crate::collections::order::Order;
+use crate::collections::{OVERHEAD, Table};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Rule, Scalar, Written, is_seen};
