@@ -288,10 +288,9 @@ impl Session {
         self.has_messages = true;
         self.out.push(3);
         self.out.bulk(kind.as_bytes());
-        if let Some(name) = name {
-            self.out.bulk(name)
-        } else {
-            self.out.null()
+        match name {
+            Some(name) => self.out.bulk(name),
+            None => self.out.null(),
         }
         self.out.integer(i64::try_from(names + patterns).unwrap_or(i64::MAX));
         self.show_state();

@@ -127,10 +127,7 @@ fn authorities(file: &Path) -> Result<Arc<RootCertStore>, String> {
 }
 
 /// Returns the settings with which a program connects to a server. `identity` is its certificate and key.
-pub(crate) fn client_config(
-    authorities_file: &Path,
-    identity: Option<(&Path, &Path)>,
-) -> Result<ClientConfig, String> {
+fn client_config(authorities_file: &Path, identity: Option<(&Path, &Path)>) -> Result<ClientConfig, String> {
     let algorithms = provider().signature_verification_algorithms;
     let verifier = AnyName { authorities: authorities(authorities_file)?, algorithms };
     let builder = ClientConfig::builder_with_provider(provider())

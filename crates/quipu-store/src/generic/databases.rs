@@ -9,7 +9,7 @@ use crate::store::Store;
 const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range");
 pub(crate) const SAME: ErrorReply = ErrorReply::new("ERR source and destination objects are the same");
 
-pub(crate) fn database_number(text: &[u8]) -> Result<usize> {
+fn database_number(text: &[u8]) -> Result<usize> {
     usize::try_from(integer(text)?).ok().filter(|number| *number < DATABASES).ok_or(OUT_OF_RANGE)
 }
 

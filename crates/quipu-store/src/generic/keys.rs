@@ -129,7 +129,7 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
-pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
+fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     let Some(content) = store.get(from) else { return false };
     let expiry = content.expiry();
     let part = match content {

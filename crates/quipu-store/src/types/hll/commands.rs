@@ -91,7 +91,7 @@ pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, OK)
 }
 
-pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
+fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     let registers = wire::encode(registers);
     store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });
 }

@@ -289,7 +289,7 @@ pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Adds elements at an end of a list, in the order of the list.
-pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
+fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
     let end = store.keys.content(key).and_then(Content::part::<List>).and_then(|list| list.end_step(is_head));
     let (author, number) = next_step(store);
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);

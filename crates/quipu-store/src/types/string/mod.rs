@@ -124,7 +124,7 @@ impl Increments {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
 
-    pub(crate) fn remaining(&self) -> Number {
+    fn remaining(&self) -> Number {
         self.total.minus(&self.removed.1)
     }
 }
