@@ -104,7 +104,6 @@ fn feed_requests(bytes: &[u8]) {
     site.check();
 }
 
-/// Checks that a command comes back as it was.
 fn check_encoding(args: &[&[u8]]) {
     let mut command = Writer::default();
     command.array(args.len());

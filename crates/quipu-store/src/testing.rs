@@ -4,7 +4,6 @@ use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
 
-/// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
     let mut store = Store::new(id(name, incarnation), 7);
     store.write_format(FORMAT);
@@ -55,7 +54,6 @@ pub(crate) fn frames_of(store: &mut Store) -> Vec<Frame> {
     store.take_frames().collect()
 }
 
-/// Lets a store receive frames, all of which it must apply.
 #[track_caller]
 pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
     for frame in frames {
@@ -63,7 +61,6 @@ pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
     }
 }
 
-/// Returns an empty store that writes the oldest format.
 pub(crate) fn old_store(name: &str) -> Store {
     Store::new(id(name, 1), 7)
 }

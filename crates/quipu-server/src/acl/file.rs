@@ -65,7 +65,6 @@ pub(crate) fn is_known(store: &Store, text: &str) -> bool {
     store.reserved_field(FIELD).is_some_and(|known| *known == *user::hash(text.as_bytes()).as_bytes())
 }
 
-/// Notes that a file with this text was read or written.
 pub(crate) fn note_known(store: &mut Store, text: &str) {
     store.write_reserved(FIELD, user::hash(text.as_bytes()).as_bytes());
 }

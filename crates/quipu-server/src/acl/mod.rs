@@ -61,7 +61,6 @@ pub(crate) struct Acl {
 }
 
 impl Acl {
-    /// Returns the state before the users are read.
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
         let users = Arc::new(Users { catalog, by_name: BTreeMap::new() });
         Self { users, is_on: false, log: DenialLog::default(), read: None }

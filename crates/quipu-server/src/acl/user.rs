@@ -157,7 +157,6 @@ impl User {
         &self.passwords
     }
 
-    /// Returns the rules of each selector, by kind.
     pub(crate) fn permissions(&self) -> impl ExactSizeIterator<Item = [(&'static str, String); 3]> {
         self.selectors.iter().map(|selector| {
             [

@@ -413,7 +413,6 @@ impl InputBuffer<'_> {
         pending().await
     }
 
-    /// Reads ahead until the client disconnects.
     async fn disconnected(&mut self) -> io::Error {
         self.read_ahead(MAX_READ_AHEAD).await.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())
     }

@@ -88,7 +88,6 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
     (at, Stop::Incomplete(1))
 }
 
-/// Reads the next commands, with their lengths.
 fn read_ahead<'a>(
     mut input: &'a [u8],
     is_authorized: bool,

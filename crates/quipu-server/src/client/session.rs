@@ -282,7 +282,6 @@ impl Session {
         }
     }
 
-    /// Writes the message that confirms a change of the subscriptions.
     fn confirm(&mut self, kind: &str, name: Option<&[u8]>) {
         let (names, patterns) = self.subscriptions.counts();
         self.has_messages = true;

@@ -90,7 +90,6 @@ impl Transaction {
         self.commands().any(|(command, _)| command.writes)
     }
 
-    /// Adds a command to the queue, or returns the error reply.
     pub(super) fn push(&mut self, command: &'static CommandSpec, args: &[&[u8]]) -> Result<(), &'static str> {
         let TransactionStage::Queueing(queue) = &mut self.stage else { return Ok(()) };
         if !queue.is_empty() && command.begins_batch(&args[1..]) {

@@ -51,7 +51,6 @@ impl WaitFor {
         self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
-    /// Returns true if the client need not wait to the end.
     pub(super) const fn can_time_out(&self) -> bool {
         !matches!(self, Self::Answer { .. })
     }

@@ -42,7 +42,6 @@ struct KnownHolder {
 }
 
 impl Holders {
-    /// Adds or replaces a server's announcement.
     pub(crate) fn update(&mut self, holder: Holder, is_near: bool, last_seen: Option<u64>) {
         let place = |known: &KnownHolder| (!known.is_near, known.holder.address());
         self.0.retain(|known| known.holder.address() != holder.address());

@@ -212,7 +212,6 @@ impl Config {
         }
     }
 
-    /// Returns the address at which other sites reach this one.
     pub(crate) fn address(&self, port: u16) -> String {
         let host = self.bind.first().map_or_else(|| "127.0.0.1".to_owned(), ToString::to_string);
         self.announce.clone().unwrap_or_else(|| format!("{host}:{port}"))

@@ -71,7 +71,6 @@ impl HttpClient {
         Self { server, session, outgoing }
     }
 
-    /// Does all jobs until the connection ends.
     pub(super) async fn work(&mut self, mut jobs: mpsc::Receiver<Job>) {
         while let Some(job) = jobs.recv().await {
             job(self).await;

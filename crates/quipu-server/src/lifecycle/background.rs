@@ -40,7 +40,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 /// The interval at which the certificate files are checked for changes.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Spawns all background tasks of a server that has just started.
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
     if server.borrow().ranges.is_none() {

@@ -99,7 +99,6 @@ fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     acquire.or(release.map(RangeMove::Release))
 }
 
-/// Saves the ranges with which the next start begins.
 fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
     let Some(holding) = &config.ranges else { return Ok(()) };
     holding.save(&config.data, held).map_err(|error| StartError::Data(config.data.clone(), error))

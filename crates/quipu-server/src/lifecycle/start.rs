@@ -51,7 +51,6 @@ pub(crate) fn open_all(
     Ok(Shards::new(shards).zip(Some(opened)))
 }
 
-/// Reads a range, or all keys, from its directory.
 pub(crate) fn open(
     config: &Config,
     port: u16,

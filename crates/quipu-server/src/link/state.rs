@@ -409,7 +409,6 @@ impl EndedLink {
         self.chunks.expire(now.saturating_sub(self.since));
     }
 
-    /// Forgets the subscribers of a site that is no longer a member.
     pub(super) fn forget_subscribers(&mut self) {
         self.subscribers.end(true);
     }

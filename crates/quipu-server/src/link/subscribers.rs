@@ -59,7 +59,6 @@ impl Subscribers {
         Some(Message::Subscribers(numbers.collect()).encode())
     }
 
-    /// Notes changed numbers at the other site.
     pub(crate) fn learn(&mut self, numbers: Vec<(bool, Vec<u8>, u64)>) {
         for (is_pattern, name, number) in numbers {
             if number == 0 {

@@ -113,7 +113,6 @@ impl CommandStats {
         self.commands[number].get_or_insert_with(|| Box::new(Calls::new(command.name)))
     }
 
-    /// Notes how long a call took.
     pub(crate) fn time(&mut self, command: &'static CommandSpec, took: Duration) {
         let are_kept = self.durations.are_kept;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);

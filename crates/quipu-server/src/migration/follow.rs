@@ -195,7 +195,6 @@ impl FollowProgress {
         Some(false)
     }
 
-    /// Makes the thread give up.
     pub(super) fn fail(&self, problem: String) {
         if let state @ FollowState { has_failed: false, .. } = &mut *self.state() {
             state.has_failed = true;
@@ -383,7 +382,6 @@ impl Follower {
         Ok(())
     }
 
-    /// Connects to the Redis, and follows it until the link is lost.
     fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
         let mut output = self.source.connect()?;
         output.set_read_timeout(Some(Duration::from_millis(INTERVAL)))?;

@@ -181,7 +181,6 @@ impl Import {
         Ok(import)
     }
 
-    /// Begins an import into a store in this process.
     pub(super) fn to_scratch() -> Self {
         Self::to(Receiver::Scratch(Box::new(Scratch::new())), true)
     }

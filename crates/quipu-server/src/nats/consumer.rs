@@ -49,7 +49,6 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    /// Begins to read after a position.
     pub(crate) async fn new(
         context: &Context,
         stream: &Stream<()>,

@@ -91,7 +91,6 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
     config.map_err(|error| unusable(cert_file, error))
 }
 
-/// Returns the times at which the files were changed.
 pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 3] {
     [&tls.cert_file, &tls.key_file, &tls.ca_cert_file]
         .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())

@@ -41,7 +41,6 @@ impl Pressure {
         }
     }
 
-    /// Returns the backpressure of both sets of queues.
     pub(crate) const fn or(self, other: Self) -> Self {
         Self {
             is_full: self.is_full || other.is_full,
@@ -68,7 +67,6 @@ impl Congestion {
         self.total
     }
 
-    /// Returns true if some commands may have to wait.
     #[inline]
     pub(crate) const fn is_any(&self) -> bool {
         self.total.is_full || self.total.is_overloaded_elsewhere

@@ -100,7 +100,6 @@ impl<'a> Notifier<'a> {
         KeyStates { keys, keeps_expiry }
     }
 
-    /// Publishes the events of a command that has run.
     pub(crate) fn report(&mut self, before: KeyStates) {
         for KeyState { name, event, changes, was_there, counts } in before.keys {
             let is_changed = self.store.watches.changes_of(&name) != changes;
@@ -158,7 +157,6 @@ impl<'a> Notifier<'a> {
         }
     }
 
-    /// Publishes an event about the key with this stored name.
     pub(crate) fn notify(&self, class: char, event: &str, name: &[u8]) {
         if !self.events.includes(class) {
             return;

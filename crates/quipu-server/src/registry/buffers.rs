@@ -250,7 +250,6 @@ impl Buffers {
         fits
     }
 
-    /// Notes that a message has left the client's queue.
     pub(crate) fn remove_message(&self, bytes: usize) {
         self.messages.update(|messages| messages - bytes);
     }
@@ -260,7 +259,6 @@ impl Buffers {
         self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
     }
 
-    /// Returns the maximum size of the replies that wait for the client.
     pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
         let default = || or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY);
         let budget = if self.is_protected() { u64::MAX } else { self.budget.limit(max_memory) };

@@ -119,7 +119,6 @@ impl Clients {
         Buffers::new(&self.budget).reply_limit(false, max_memory)
     }
 
-    /// Disconnects the largest clients if all together exceed the budget.
     #[inline]
     pub(crate) fn enforce_budget(&mut self, max_memory: u64) {
         if self.budget.total() > self.budget.limit(max_memory) {

@@ -231,7 +231,6 @@ async fn run(
     Ok(())
 }
 
-/// Logs the error with which the link to a site has ended after some time.
 fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
     if time > SILENCE || logger.is(site, IN_SYNC) || logger.is(site, CLOCKS_DIFFER) {
         logger.forget(site);

@@ -61,7 +61,6 @@ struct BatchSender<'a> {
     min_round_trip: u64,
 }
 
-/// Sends published messages to the read replicas.
 pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();

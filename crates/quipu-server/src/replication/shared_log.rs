@@ -23,7 +23,6 @@ use crate::tasks::{Boxed, TICK, spawn};
 /// The interval at which a session checks the connection, and the settings of the streams.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Executes the requests of a shard's site.
 pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,

@@ -95,7 +95,6 @@ impl Server {
         self.shards.get(range).ok_or(ShardMoved)
     }
 
-    /// Returns the shard of a range for changes, with the global state that its methods take.
     #[inline]
     pub(crate) fn shard_mut(&mut self, range: u16) -> Result<(&mut Shard, &mut Global), ShardMoved> {
         Ok((self.shards.get_mut(range).ok_or(ShardMoved)?, &mut self.global))

@@ -31,7 +31,6 @@ impl Shards {
         &mut self.first
     }
 
-    /// Returns the shard of a range, unless another server holds that.
     #[inline]
     pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
         let has_range = |shard: &&Shard| shard.range() == range;

@@ -100,7 +100,6 @@ impl Server {
         Ok(())
     }
 
-    /// Reads the users if they may have changed.
     pub(super) fn refresh_users(&mut self) {
         if self.acl.is_outdated(&self.shards.first().site.store) {
             self.read_users();
@@ -134,7 +133,6 @@ impl Server {
         if is_needed { self.load_users(range, &path) } else { Ok(()) }
     }
 
-    /// Replaces all users of a range by those of an ACL file.
     pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
         let (text, users) = file::read(self.acl.catalog(), path)?;
         let before = Arc::clone(self.acl.users());
@@ -146,7 +144,6 @@ impl Server {
         Ok(())
     }
 
-    /// Writes all users to an ACL file, and notes that in a range.
     pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
         let text = self.acl.users().text();
         file::write(path, &text)?;

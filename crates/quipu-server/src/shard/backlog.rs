@@ -25,13 +25,11 @@ pub(crate) struct Backpressure {
 }
 
 impl Backpressure {
-    /// Returns true while writes must wait.
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
         self.is_on
     }
 
-    /// Returns the notification that writes may continue.
     pub(crate) fn cleared(&self) -> Rc<Notify> {
         Rc::clone(&self.cleared)
     }

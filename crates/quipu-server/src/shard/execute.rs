@@ -147,7 +147,6 @@ impl Shard {
         self.refusal(config, command.writes && !only_reads, command.grows && !only_reads)
     }
 
-    /// Returns true if writes need the shared log, and it cannot be reached.
     fn lacks_shared_log(&self, config: &Config) -> bool {
         config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
     }

@@ -194,7 +194,6 @@ impl Shard {
         (host.to_owned(), port.parse().unwrap_or(0))
     }
 
-    /// Returns the error of a disk that refuses the latest changes.
     pub(crate) fn unsaved(&self) -> StartError {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);

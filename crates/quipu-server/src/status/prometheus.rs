@@ -18,7 +18,6 @@ use crate::small_map::SmallMap;
 const MOVED: &str = "This port does not serve metrics to other machines.\n\
     Start the server with --metrics ADDRESS:PORT, and scrape that address.\n";
 
-/// Responds to a scraper that has connected to the port for clients.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     let (status, text) = if server.startup.has_open_metrics || is_local(&client.address) {
         ("200 OK", text(server))

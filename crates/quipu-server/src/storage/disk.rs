@@ -236,7 +236,6 @@ impl Disk {
         let _ = wait.recv_timeout(timeout);
     }
 
-    /// Takes the messages about errors for the operator.
     pub(crate) fn take_warnings(&self) -> Vec<String> {
         std::mem::take(&mut lock(&self.state.status).warnings)
     }
@@ -324,13 +323,11 @@ impl Disk {
         false
     }
 
-    /// Returns true if an error currently prevents writes.
     #[inline]
     pub(crate) fn has_problem(&self) -> bool {
         self.state.has_problem.load(Ordering::Relaxed)
     }
 
-    /// Returns the error that currently prevents writes.
     pub(crate) fn problem(&self) -> Option<String> {
         lock(&self.state.status).problem.clone()
     }

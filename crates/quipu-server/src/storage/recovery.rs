@@ -43,7 +43,6 @@ pub(crate) struct Recovered {
     pub(crate) notes: Vec<String>,
 }
 
-/// Reads the data directory, or creates it.
 pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
     fs::create_dir_all(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;

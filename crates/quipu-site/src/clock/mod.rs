@@ -233,7 +233,6 @@ impl Clock {
         self.state
     }
 
-    /// Returns true if the host clock of a linked site is known to be wrong.
     pub(crate) fn is_wrong(&self, name: NodeName) -> bool {
         let Some(rule) = &self.rule else { return false };
         rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time))

@@ -38,7 +38,6 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-/// Starts a site with these frames in its WAL.
 fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Host {
     let mut store = store(name(at).as_str(), incarnation);
     let mut buffer = CausalBuffer::default();

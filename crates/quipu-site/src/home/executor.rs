@@ -97,7 +97,6 @@ impl Executor {
     }
 }
 
-/// Puts back what a task has taken for a client that has gone.
 pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
     let Some(args) = task.commands.first().filter(|_| task.can_put_back()) else { return };
     let args = arg_slices(args);

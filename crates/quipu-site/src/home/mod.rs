@@ -274,7 +274,6 @@ impl Homes {
         self.readiness.decides(cx.store, cx.replica)
     }
 
-    /// Forgets the requests and the blocked clients of a site.
     fn forget_received(&mut self, name: NodeName, store: &mut Store) {
         self.blocked.remove_if(store, |client, _| client.to.incarnation.node == name);
         self.inboxes.entry(name).and_modify(Inbox::clear);

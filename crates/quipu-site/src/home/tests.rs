@@ -70,7 +70,6 @@ impl Pair {
         self.answer(TOKYO, number).unwrap()
     }
 
-    /// Lets a client wait for an element.
     fn block(&mut self, at: usize, line: &str) -> u64 {
         self.sites[at].wait(task(line), self.now).unwrap_err()
     }

@@ -35,7 +35,6 @@ struct Asked {
 }
 
 impl ValueRequests {
-    /// Asks linked sites for missing values.
     pub(crate) fn request(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_loading() {
             return;

@@ -84,7 +84,6 @@ impl Replica {
         replica
     }
 
-    /// Appends the store's changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
         for frame in store.take_frames() {
             wal.append(frame, now.steady);
@@ -220,7 +219,6 @@ impl Cx<'_> {
         self.replica.confirmed.advance(self.store, self.wal)
     }
 
-    /// Draws a number from the site's seeded generator.
     pub(crate) fn random(&mut self, range: impl RangeBounds<u64>) -> u64 {
         self.replica.rng.u64(range)
     }
@@ -236,7 +234,6 @@ impl Cx<'_> {
         Ok(())
     }
 
-    /// Applies the buffered frames that a merge has unblocked.
     pub(crate) fn retry_buffered(&mut self) {
         let learned = self.replica.buffer.retry(self.store);
         self.append(learned);

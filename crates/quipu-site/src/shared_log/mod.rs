@@ -244,7 +244,6 @@ impl SharedLog {
         }
     }
 
-    /// Returns true while frames can be appended.
     pub(crate) fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }
@@ -328,7 +327,6 @@ impl SharedLog {
         self.progress.note_version(incarnation, version, now.steady, now.steady);
     }
 
-    /// Notes changes that were read in the shared log or in its snapshot.
     fn note_seen(&mut self, version: &VersionVector, now: Now) {
         self.seen.join(version);
         self.note_stored(version, now);

@@ -74,7 +74,6 @@ impl OutgoingContent {
         Some(message)
     }
 
-    /// Notes that the latest message is stored.
     pub(super) fn acknowledge(&mut self, now: u64) {
         let size = std::mem::take(&mut self.in_flight);
         let time = now.saturating_sub(self.latest);

@@ -179,7 +179,6 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 }
 
 impl<S: SimplePosition> Element<'static, S> {
-    /// Returns the element with these values, unless there are none.
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
         ordered::sort(&mut writes);
         let visible = writes.pop()?;

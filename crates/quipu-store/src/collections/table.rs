@@ -156,7 +156,6 @@ impl<V> Table<V> {
         (self.entries, self.used, self.long, self.index) = Default::default();
     }
 
-    /// All entries, in the order of their cells.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &V)> {
         self.used.from(0).filter_map(|cell| self.at(cell))
     }

@@ -28,7 +28,6 @@ pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first().is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
 }
 
-/// Returns true unless the function says that it only reads.
 pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first().is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
 }

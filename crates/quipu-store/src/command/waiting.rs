@@ -70,7 +70,6 @@ impl CommandSpec {
         self.reading(args).is_some_and(|reading| reading.block.is_some())
     }
 
-    /// Returns the parsed arguments of a call that reads streams.
     pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<ReadOptions<'a>> {
         match self.blocking? {
             Blocking::Stream => ReadOptions::parse(args, false).ok(),

@@ -61,7 +61,6 @@ impl<'a> Sort<'a> {
         Ok(sort)
     }
 
-    /// Returns the selected elements in their order.
     fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
         let by = self.by.filter(|pattern| pattern.contains(&b'*'));
         let keeps_order = self.by.is_some() && by.is_none();

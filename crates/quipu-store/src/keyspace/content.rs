@@ -157,7 +157,6 @@ impl Contents {
         if storage == T::STORAGE { T::slab(self).get_mut(u32::from_le_bytes(cell)) } else { None }
     }
 
-    /// Stores the content of one type without an object.
     pub(super) fn insert_part<T: Unboxed>(&mut self, part: T) -> Short {
         Short::Elsewhere(T::STORAGE, T::slab(self).insert(part).to_le_bytes())
     }
@@ -178,7 +177,6 @@ impl Contents {
         }
     }
 
-    /// Frees what an entry of the table refers to.
     pub(crate) fn free(&mut self, short: Short) {
         let Short::Elsewhere(storage, cell) = short else { return };
         let cell = u32::from_le_bytes(cell);
@@ -260,7 +258,6 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the part that readers see, unless that is the string.
     pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
         match self {
             Self::Counter(_) => None,

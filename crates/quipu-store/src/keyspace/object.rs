@@ -101,7 +101,6 @@ impl Object {
         self.parts.get()
     }
 
-    /// Returns the part that readers see, unless that is the string.
     pub(crate) fn visible_part(&self) -> Option<&AnyPart> {
         if self.scalar.is_alive() { None } else { self.parts.iter().find(|part| part.is_visible()) }
     }
@@ -126,7 +125,6 @@ impl Object {
         self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
     }
 
-    /// Returns true if there are neither values nor metadata.
     pub(crate) fn is_empty(&self) -> bool {
         self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
     }

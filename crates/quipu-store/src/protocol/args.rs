@@ -62,7 +62,6 @@ pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<u
     unsigned(text, error).ok().filter(|count| *count >= min).ok_or(ErrorReply::new(error))
 }
 
-/// Converts a limit in which 0 stands for none.
 pub(crate) const fn unlimited(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }

@@ -25,7 +25,6 @@ pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng
     chosen
 }
 
-/// Parses the number of random entries that a client requests.
 fn random_count(text: &[u8]) -> Result<i64> {
     match integer(text)? {
         count if count >= -REPETITIONS => Ok(count),

@@ -40,7 +40,6 @@ impl Answers {
         true
     }
 
-    /// Adds the results of another store.
     pub(super) fn merge(&mut self, other: Self) {
         for (incarnation, theirs) in other.answered {
             let ours = self.answered.entry(incarnation).or_default();

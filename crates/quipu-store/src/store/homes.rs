@@ -118,7 +118,6 @@ impl HomeMap {
         std::mem::replace(&mut self.is_deciding, is_deciding)
     }
 
-    /// Adds the homes and series of another store.
     pub(super) fn merge(&mut self, other: Self, me: ReplicaId) {
         for (prefix, home) in other.by_prefix.iter().chain(&other.removed) {
             self.note_home(prefix, home, SERIES, me);

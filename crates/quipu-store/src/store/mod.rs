@@ -441,7 +441,6 @@ impl Store {
         (self.len_of(database), self.keys.count_at(database.place()).expiring)
     }
 
-    /// Returns the number of keys that clients can see in a database.
     pub(crate) fn len_of(&self, database: Database) -> usize {
         self.keys.count_at(database.place()).visible()
             - usize::from(database == Database::STORED && self.has(RESERVED))

@@ -96,7 +96,6 @@ impl Replay {
         self.is_releasing
     }
 
-    /// Returns true while a command of the source runs.
     pub(crate) const fn is_running(&self) -> bool {
         self.is_running
     }

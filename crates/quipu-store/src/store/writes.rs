@@ -288,7 +288,6 @@ impl Store {
         }
     }
 
-    /// Exchanges the content of two databases.
     pub(crate) fn swap(&mut self, one: usize, other: usize) -> Result<(), &'static str> {
         self.database(one).and(self.database(other))?;
         self.write_reserved(Databases::FIELD, &self.databases.swapped(one, other));

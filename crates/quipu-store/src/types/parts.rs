@@ -227,7 +227,6 @@ macro_rules! types {
                 self
             }
 
-            /// Adds entries of a snapshot to the part of their type.
             pub(crate) fn restore(&mut self, snapshot: AnySnapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
                 match snapshot {
                     $($(#[$only])* AnySnapshot::$kind(snapshot) => {

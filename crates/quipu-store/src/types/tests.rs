@@ -50,7 +50,6 @@ fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     store.change(&Change::Part { key: Bytes::new(key), change });
 }
 
-/// Exchanges all changes between two sites.
 fn exchange([one, other]: &mut [Store; 2]) {
     let frames: Vec<_> = one.take_frames().collect();
     assert!(pass(other, one).iter().all(|receipt| *receipt == Receipt::Applied));

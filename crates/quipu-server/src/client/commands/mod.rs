@@ -51,7 +51,6 @@ fn timeout(arg: &[u8]) -> Result<u64> {
     Ok(u64::try_from(millis).map_err(|_| "ERR timeout is negative")?)
 }
 
-/// Returns the error of a subcommand with too many arguments.
 fn wrong_subcommand(command: &str, subcommand: &str) -> Cow<'static, str> {
     format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP.")
         .into()

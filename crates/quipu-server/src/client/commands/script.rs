@@ -61,7 +61,6 @@ pub(super) fn function(
     Ok(Response::Written)
 }
 
-/// Shows the function that runs, and the numbers of libraries and functions.
 pub(super) fn function_stats(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (libraries, functions) = server.store_mut(range)?.libraries().counts();
     session.out().map(2);

@@ -35,7 +35,6 @@ enum Run {
 
 static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, COMMANDS.len());
 
-/// Returns the commands and subcommands of the store and of the server.
 pub(crate) fn specs() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.iter().chain(TABLE.specs())
 }

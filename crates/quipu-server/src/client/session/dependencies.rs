@@ -42,7 +42,6 @@ impl Dependencies {
         is_other
     }
 
-    /// Notes that the shard's next frame has changes of the client.
     #[inline]
     pub(super) fn note_write(&mut self, shard: &Shard) {
         self.note_use(shard.range());

@@ -116,7 +116,6 @@ impl Scripts {
         self.libraries.get_or_init(|| Libraries::read(fields()))
     }
 
-    /// Notes that the reserved key has changed.
     pub(super) fn forget_libraries(&mut self) {
         self.libraries.take();
     }

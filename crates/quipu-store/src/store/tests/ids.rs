@@ -20,7 +20,6 @@ fn count(site: &mut Store, ids: usize) {
     (0..ids).for_each(|id| _ = say(site, &format!("QUIPU.INCRBY k 1 ID {id}")));
 }
 
-/// Passes the frames of both sites on.
 fn heal([one, other]: &mut [Store; 2]) {
     for _ in 0..2 {
         pass(one, other);

@@ -73,7 +73,6 @@ impl List {
         self.elements(index).next().map(|element| element.position())
     }
 
-    /// Returns the first step of the first or last position.
     pub(crate) fn end_step(&self, is_head: bool) -> Option<Step> {
         let end = if is_head { self.position(0) } else { self.last() };
         end.map(|position| position.first)

@@ -74,7 +74,6 @@ impl Authors {
         }
     }
 
-    /// Notes entries that may be known already.
     pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
         self.drop_index();
         for entry in entries {
@@ -82,7 +81,6 @@ impl Authors {
         }
     }
 
-    /// Notes that the entry of a change was removed.
     pub(super) fn remove(&mut self, dot: Dot) {
         if let Some(index) = self.index.get_mut() {
             index.dots.remove(key(dot.incarnation(), dot.number()));

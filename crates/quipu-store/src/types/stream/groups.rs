@@ -249,7 +249,6 @@ impl Groups {
         }
     }
 
-    /// Adds groups that were set aside.
     pub(super) fn join(&mut self, others: Self) {
         for group in others.by_name.into_values().flatten() {
             if self.get(&group.name, group.birth).is_none() {

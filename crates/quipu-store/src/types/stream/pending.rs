@@ -205,7 +205,6 @@ fn unpacked(mut value: &[u8]) -> (u64, &[u8]) {
 
 #[cfg(test)]
 impl PendingList {
-    /// Asserts that the indexes agree with the entries.
     pub(super) fn check(&self) {
         let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
         let all = self.owners(Id::MIN, Id::MAX);

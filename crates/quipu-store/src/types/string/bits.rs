@@ -171,7 +171,6 @@ impl Bits {
         if self.latest.iter().all(|dot| is_old(*dot)) { std::mem::take(self) } else { Self::default() }
     }
 
-    /// Adds bits that were split off.
     pub(super) fn join(&mut self, other: Self) {
         self.old.resize(self.old.len().max(other.old.len()), 0);
         self.old.iter_mut().zip(&other.old).for_each(|(byte, other)| *byte |= other);

@@ -130,7 +130,6 @@ impl Increments {
 }
 
 impl Scalar {
-    /// Creates a scalar from the compact form of a counter.
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
         let (folded, increments): (PartialSums, PartialSums) =
             partials.iter().copied().partition(PackedSum::is_folded);

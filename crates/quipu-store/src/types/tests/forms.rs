@@ -42,7 +42,6 @@ impl Cluster {
         self.logs[site].extend(store.take_frames());
     }
 
-    /// Delivers the next frame of another site.
     fn deliver(&mut self, from: usize, to: usize) -> bool {
         let Some(frame) = self.logs[from].get(self.read[to][from]) else { return false };
         let receipt = self.stores[to].receive(&frame.bytes).unwrap();

@@ -316,7 +316,6 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
     }
 }
 
-/// Returns two sites that know a group.
 fn pair() -> [Store; 2] {
     let mut stores = ["paris", "tokyo"].map(|name| store(name, 1));
     say(&mut stores[0], "XGROUP CREATE x g 0 MKSTREAM");

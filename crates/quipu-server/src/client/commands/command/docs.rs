@@ -7,7 +7,6 @@ use crate::client::commands::{Response, map};
 /// The names by which a usage refers to keys.
 const KEYS: [&str; 3] = ["key", "source", "destination"];
 
-/// Returns a map from the names of commands to their documentation.
 pub(super) fn document(specs: Vec<&'static CommandSpec>) -> Response {
     Response::map(specs.into_iter().map(|spec| {
         let details = if spec.has(flag::CONTAINER) {
