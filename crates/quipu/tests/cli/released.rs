@@ -41,7 +41,11 @@ fn saved_runs_are_judged_and_repeated_as_then() {
             let mut then: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
             correct(&mut then);
             for command in ["analyze run --out again --json", "replay run --json"] {
-                let now = folder.quipu(command).json();
+                let mut now = folder.quipu(command).json();
+                // For a run in real time, `replay` prints the stored results as they are.
+                if name == "program" && command.starts_with("replay") {
+                    correct(&mut now);
+                }
                 for part in ["valid?", "workload", "stats", "reads", "failure-kinds", "faults"] {
                     assert_eq!(now[part], then[part], "{part} of `{command}`: {}", set.join(name).display());
                 }
