@@ -12,12 +12,13 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
     let mut parts: Vec<_> = occurred.iter().map(|faults| describe(faults, run)).collect();
     let was_cut = occurred.iter().any(|faults| faults.kind == "partition");
     if options.nemesis.contains(&NemesisKind::Partition) && !was_cut {
-        let why = match options.node_count {
-            1 => "a single node has none",
-            _ if options.thorough => "the load ended first",
-            _ => "this seed drew no partition with an effect; --strict guarantees one",
+        let remark = match options.node_count {
+            1 => " (a single node has none)",
+            // The load has ended first, or the run is shrunk.
+            _ if options.thorough => "",
+            _ => " (a test with --strict guarantees a partition)",
         };
-        parts.push(format!("no link was cut ({why})"));
+        parts.push(format!("no link was cut{remark}"));
     }
     for (kind, words) in [
         (TraceKind::Lost(LossCause::Partition), "dropped by partitions"),
