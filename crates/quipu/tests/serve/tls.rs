@@ -10,8 +10,8 @@ use crate::{Client, Site, TempDir, program, wait_for};
 /// A script for `redis-py`. Its arguments are a port and the directory of the certificates.
 const PYTHON: &str = "
 import redis, sys
-port, folder = int(sys.argv[1]), sys.argv[2]
-files = {'ssl_ca_certs': f'{dir}/ca.crt', 'ssl_certfile': f'{dir}/client.crt', 'ssl_keyfile': f'{dir}/client.key'}
+port, directory = int(sys.argv[1]), sys.argv[2]
+files = {'ssl_ca_certs': f'{directory}/ca.crt', 'ssl_certfile': f'{directory}/client.crt', 'ssl_keyfile': f'{directory}/client.key'}
 client = redis.Redis(port=port, ssl=True, **files)
 pipe = client.pipeline(transaction=False)
 for number in range(2000):
@@ -29,8 +29,8 @@ print(messages.get_message(timeout=5)['data'].decode())";
 /// The same for `ioredis`.
 const NODE: &str = "
 const fs = require('node:fs'), { Redis } = require('ioredis');
-const [port, folder] = process.argv.slice(1);
-const read = (name) => fs.readFileSync(`${dir}/${name}`);
+const [port, directory] = process.argv.slice(1);
+const read = (name) => fs.readFileSync(`${directory}/${name}`);
 const tls = { ca: read('ca.crt'), cert: read('client.crt'), key: read('client.key') };
 const client = new Redis({ port, tls });
 client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, text]]) => {
