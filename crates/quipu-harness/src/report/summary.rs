@@ -46,18 +46,18 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
 /// The goals of a challenge as a table: each demand beside its measured value, and the harnesses that check it.
 pub fn goals(checked: &Checked) -> Vec<String> {
     let row = |goal: &Goal| {
-        let checker = match (goal.validity, goal.is_beyond_maelstrom) {
+        let harness = match (goal.validity, goal.is_beyond_maelstrom) {
             (None, _) => "",
             (_, true) => "Quipu only",
             (_, false) => "Maelstrom too",
         };
-        [goal.status().into(), goal.demand.clone(), goal.measured.clone(), checker.into()]
+        [goal.status().into(), goal.demand.clone(), goal.measured.clone(), harness.into()]
     };
     let heading = ["result", "goal", "measured", "checked by"].map(String::from);
     let rows: Vec<_> = [heading].into_iter().chain(checked.goals.iter().map(row)).collect();
     let [demands, values] = [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
-    let line = |[status, demand, measured, checker]: &[String; 4]| {
-        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {checker}").trim_end().to_owned()
+    let line = |[status, demand, measured, harness]: &[String; 4]| {
+        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {harness}").trim_end().to_owned()
     };
     if checked.goals.is_empty() { Vec::new() } else { rows.iter().map(line).collect() }
 }

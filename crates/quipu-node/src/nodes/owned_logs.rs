@@ -157,7 +157,7 @@ impl OwnedLogs {
 
     /// Sorts new messages into their logs, and answers the clients that have sent them. Applies new commits.
     fn learn(&mut self, cx: &mut Cx<'_>, news: &GSet<Value>) {
-        for entry in news.iter() {
+        for entry in news {
             if let Some([Value::Text(key), offset]) = entry.as_list()
                 && let Some(offset) = offset.as_int().and_then(|offset| u64::try_from(offset).ok())
             {

@@ -31,9 +31,9 @@ pub(super) fn line(run: &Run) -> Option<String> {
     let sent: Vec<_> =
         recent().filter(|it| matches!(it.from, Endpoint::Node(_)) && !it.to.is_client()).collect();
     let links: BTreeSet<_> = inserted(sent.iter().map(|event| (event.from, event.to)));
-    let least =
+    let threshold =
         MESSAGES_MIN.max(MESSAGES_PER_LINK_MIN * links.len()).max(MESSAGES_PER_REQUEST_MIN * requests);
-    let last = sent.last().filter(|_| sent.len() >= least)?;
+    let last = sent.last().filter(|_| sent.len() >= threshold)?;
     let last_request = run.history.iter().rfind(|op| !op.is_final).map_or(run.began, |op| op.invoked);
     Some(format!(
         "endless      nodes send messages without end: still {} per second, {:.1} s after the last request, e.g. {} to {}: \

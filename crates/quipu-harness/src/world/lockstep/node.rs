@@ -108,7 +108,7 @@ impl Node {
                 (self.host, self.deadline) = (Some(host), deadline);
                 return Ok(());
             }
-            Some(Outcome::Escape(cause)) => return Err(self.escape(now, &cause, input.as_deref())),
+            Some(Outcome::Escape(cause)) => return Err(self.escape(now, &cause, input.as_deref()).into()),
             Some(Outcome::Exit(code)) => {
                 // A wait status has the exit code in its second byte.
                 self.status = Some(ExitStatus::from_raw((code & 0xff) << 8));
@@ -184,16 +184,16 @@ impl Node {
         }
     }
 
-    fn escape(&mut self, at: Time, cause: &str, input: Option<&[u8]>) -> Box<Escape> {
+    fn escape(&mut self, at: Time, cause: &str, input: Option<&[u8]>) -> Escape {
         self.log.close();
         let lines: Vec<_> = self.log.tail().lines().iter().map(|line| quoted(line)).collect();
-        Box::new(Escape {
+        Escape {
             node: self.number,
             at,
             cause: printable(cause, 1000),
             input: input.map(|line| quoted(&String::from_utf8_lossy(line))),
             last_words: (!lines.is_empty()).then(|| LastWords { node: format!("n{}", self.number), lines }),
-        })
+        }
     }
 
     /// Ends the node. A host that still owes an answer cannot be reused.
