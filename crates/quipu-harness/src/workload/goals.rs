@@ -137,7 +137,8 @@ impl Meter<'_> {
     fn adopt(&self, name: &'static str, demand: &str) -> Goal {
         match self.checked.reads.iter().find(|check| check.name == name && check.checked > 0) {
             Some(check) => {
-                let measured = format!("{} of {} wrong", check.violations, check.checked);
+                let failure = if name == FINAL_READS_PRESENT { "missing" } else { "wrong" };
+                let measured = format!("{} of {} {failure}", check.violations, check.checked);
                 Goal::new(name, demand, measured, Some(Validity::of(check.violations == 0)))
             }
             None => Goal::unmeasured(name, demand),

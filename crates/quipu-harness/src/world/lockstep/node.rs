@@ -167,8 +167,8 @@ impl Node {
             }
             if clock.now().since(Time::ZERO) > timeout {
                 return Some(Outcome::Escape(format!(
-                    "it ran for {} s of real time without waiting: an endless loop, or a blocking call that is \
-                    not simulated (--step-timeout allows more time)",
+                    "it ran for {} s of real time without waiting: an endless loop, a blocking call that is \
+                    not simulated, or an overloaded machine (--step-timeout allows more time)",
                     timeout.as_secs_f64()
                 )));
             }
