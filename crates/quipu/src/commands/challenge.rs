@@ -32,6 +32,9 @@ pub struct ChallengeCommand {
     /// Number of the challenge: 1, 2, 3a to 3e, 4, 5a to 5c, or 6a to 6c
     #[arg(value_name = "NUMBER", value_parser = parse_number)]
     challenge: Option<Challenge>,
+    /// A program that was given without --bin.
+    #[arg(hide = true)]
+    misplaced: Option<String>,
     /// Seed of all random choices [default: random]
     #[arg(long, requires = "challenge", allow_negative_numbers = true)]
     seed: Option<u64>,
@@ -64,6 +67,11 @@ Exit codes: 0 passed, 1 failed, 2 unknown, 130 interrupted, 254 usage error, 255
 
 impl ChallengeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
+        if let Some(program) = &self.misplaced {
+            return Err(Exit::usage(format!(
+                "unexpected argument `{program}`; name a program with --bin {program}"
+            )));
+        }
         let Some(challenge) = self.challenge else { return self.list() };
         let seed = self.seed.unwrap_or_else(drawn_seed);
         let runs: Vec<_> =

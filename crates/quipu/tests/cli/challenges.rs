@@ -76,3 +76,10 @@ fn the_summary_admits_that_no_link_was_cut_and_strict_cuts_one() {
     assert!(folder.quipu(command).line("faults").starts_with("no link was cut"));
     assert!(folder.quipu(&format!("{command} --strict")).line("faults").starts_with("1 partition, for "));
 }
+
+#[test]
+fn a_program_without_bin_is_refused_with_the_right_form() {
+    let ended = Folder::new().quipu("challenge 1 ./echo.py");
+    assert_eq!(ended.code, Some(254));
+    assert!(ended.stderr.contains("--bin ./echo.py"), "{ended:?}");
+}

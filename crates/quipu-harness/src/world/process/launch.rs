@@ -153,6 +153,15 @@ pub enum Problem {
 impl fmt::Display for LaunchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let program = self.program.display();
+        if self.problem == Problem::Missing
+            && let Some((command, arguments)) = self.program.to_string_lossy().split_once(' ')
+            && Launch::new(Path::new(command), Vec::new()).is_ok()
+        {
+            return write!(
+                f,
+                "there is no program `{program}`; for arguments, write --bin {command} -- {arguments}"
+            );
+        }
         match &self.problem {
             Problem::Missing if is_plain_name(&self.program) => {
                 write!(f, "program `{program}` was not found in this directory or on the PATH")
@@ -198,6 +207,13 @@ mod tests {
         for (argument, expected) in cases {
             assert_eq!(located(argument.to_owned()), expected);
         }
+    }
+
+    #[test]
+    fn a_command_line_in_place_of_a_program_is_told_the_right_form() {
+        let message = |program| Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
+        assert!(message("sh ./node.sh").ends_with("write --bin sh -- ./node.sh"));
+        assert_eq!(message("./my nodes/echo"), "there is no file `./my nodes/echo`");
     }
 
     #[test]
