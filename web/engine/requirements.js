@@ -23,6 +23,7 @@ const REQUIREMENTS = {
   "separate-memory": sharedMemory,
   "loss-recovery": unrepeatedMessage,
   "current-reads": staleRead,
+  forwarding: unforwardedUpdate,
   "idle-budget": idleMessages,
   "lawful-merge": lawlessMerge,
   "compare-and-swap": (stage) => !swapsSum(stage) &&
@@ -122,6 +123,15 @@ function unrepeatedMessage(stage) {
   const lost = missingAfter(RECOVERY) && missingAfter(SLOW_RECOVERY);
   return lost !== undefined &&
     `Nothing repeats a lost message. ${lost.writer} received an update during a partition of ${PARTITION} seconds, and ${SLOW_RECOVERY / 60} minutes after it had healed, ${lost.reader} still did not show that update.`;
+}
+
+/** @param {Stage} stage */
+function unforwardedUpdate(stage) {
+  const missingAfter = (/** @type {number} */ seconds) =>
+    visibility(stage, [{ at: 0, cut: ["n0", "n2"] }], 1000 * seconds).some(({ reader, writer, sees }) =>
+      writer === "n0" && reader === "n2" && !sees);
+  return missingAfter(RECOVERY) && missingAfter(SLOW_RECOVERY) &&
+    "Updates do not spread through other nodes. With only the link between n0 and n2 cut, n2 never showed an update of n0. Also send what you have heard from others.";
 }
 
 /** @param {Stage} stage */

@@ -53,6 +53,12 @@ for (const [name, does, reason] of REASONS) {
   });
 }
 
+test("gossip: a node that sends only its own counts to a random peer is told to forward", async () => {
+  const source = task("gossip").solution.javascript
+    .replace("up: s.up, down: s.down", "up: { [cx.me]: s.up[cx.me] }, down: { [cx.me]: s.down[cx.me] }");
+  assert.match((await assess("gossip", source)).unmet.join("\n"), /^Updates do not spread through other nodes[^\n]*$/);
+});
+
 /** @type {[task: string, attempt: string, techniques: string[]][]} */
 const PRAISE = [
   ["lost-update", "swaps until it succeeds", ["compare-and-swap", "fence"]],
