@@ -90,6 +90,12 @@ fn is_plain_name(program: &Path) -> bool {
     !program.as_os_str().as_encoded_bytes().contains(&b'/')
 }
 
+/// Returns true for a Go file, and for a directory that contains one.
+fn is_go_source(path: &Path) -> bool {
+    let is_go = |path: &Path| path.extension().is_some_and(|extension| extension == "go");
+    is_go(path) || fs::read_dir(path).into_iter().flatten().flatten().any(|entry| is_go(&entry.path()))
+}
+
 /// Converts an argument for a node that runs in another folder. An argument that looks like a path, with a dot or a
 /// slash, and names an existing file becomes a full path. The same applies to the part of an option after `=`. Plain
 /// words are kept, even if a file of that name exists.
@@ -167,6 +173,11 @@ impl fmt::Display for LaunchError {
                 write!(f, "program `{program}` was not found in this directory or on the PATH")
             }
             Problem::Missing => write!(f, "there is no file `{program}`"),
+            Problem::Directory | Problem::NotExecutable | Problem::NotAProgram
+                if is_go_source(&self.program) =>
+            {
+                write!(f, "`{program}` is Go source: name the result of `go build`, or add --virtual")
+            }
             Problem::Directory => write!(f, "`{program}` is a directory, not a program"),
             Problem::NotExecutable => {
                 write!(f, "`{program}` is not executable (try: chmod +x {program})")
@@ -214,6 +225,14 @@ mod tests {
         let message = |program| Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
         assert!(message("sh ./node.sh").ends_with("write --bin sh -- ./node.sh"));
         assert_eq!(message("./my nodes/echo"), "there is no file `./my nodes/echo`");
+    }
+
+    #[test]
+    fn go_source_is_told_how_to_run() {
+        for program in ["src/world/lockstep/runtime/tests", "src/world/lockstep/runtime/tests/clocks.go"] {
+            let message = Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
+            assert!(message.ends_with("or add --virtual"), "{message}");
+        }
     }
 
     #[test]
