@@ -16,10 +16,13 @@
 //! | `log` | its stderr |
 //! | `quota` | the limits on a node's output |
 //! | `scheduler` | the virtual clock, and the order of steps |
+//! | `affinity` | keeps a run on one core |
 //! | `escape` | the report about a program that cannot be simulated |
 //!
 //! [`ProcessWorld`]: super::process::ProcessWorld
 
+#[cfg(target_os = "linux")]
+mod affinity;
 mod escape;
 mod host;
 mod log;

@@ -36,6 +36,8 @@ impl Program {
     /// Takes an idle host, or starts one for a node with this seed.
     pub(super) fn acquire(&self, seed: u64) -> Result<Host, LaunchError> {
         if let Some(host) = self.idle().pop() {
+            #[cfg(target_os = "linux")]
+            super::affinity::bring_here(host.id());
             return Ok(host);
         }
         let command = self.runtime.command(seed);

@@ -21,6 +21,9 @@ use crate::world::process::{LaunchError, ProcessConfig, ProcessWorld, StartError
 pub fn start(config: ProcessConfig<Program>, escape: &EscapeSlot) -> Result<ProcessWorld, StartError> {
     let (program, config) = config.split();
     let scheduler = LockStep {
+        // Only WASI hides the number of cores from the program. Any other run could depend on the pinning.
+        #[cfg(target_os = "linux")]
+        _pinned: program.runtime().is_reusable().then(super::affinity::Pinned::to_free_core).flatten(),
         program,
         now: Time::ZERO,
         // The complement keeps these draws apart from those of the network and the services.
@@ -43,6 +46,8 @@ struct LockStep {
     /// The events of the last step that the world has not taken yet.
     events: VecDeque<ChildEvent>,
     escape: EscapeSlot,
+    #[cfg(target_os = "linux")]
+    _pinned: Option<super::affinity::Pinned>,
 }
 
 impl Scheduler for LockStep {
