@@ -12,6 +12,7 @@
 //!     or_next_port: true,
 //!     data: "./paris".into(),
 //!     peers: Vec::new(),
+//!     modes: Vec::new(),
 //!     shared_log: None,
 //!     ranges: None,
 //!     announce: None,
@@ -113,7 +114,7 @@ pub use logging::Level;
 use logging::Logger;
 pub use net::tls::{connect, unreadable};
 pub use quipu_site::data_dir::{Lost, Repaired};
-pub use quipu_store::{FORMAT, Policy};
+pub use quipu_store::{FORMAT, Mode, Policy, Preset, prefix_of, presets};
 use server::Server;
 pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};

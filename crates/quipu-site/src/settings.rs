@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use quipu_store::FORMAT;
+use quipu_store::{FORMAT, Mode};
 
 /// The beginning of the address of a site that uses a shared log. The world decides about the rest.
 pub const ON_SHARED_LOG: &str = "log:";
@@ -17,6 +17,10 @@ pub struct Settings {
     pub peers: Vec<String>,
     /// The cluster that the site founds if its directory is empty. Otherwise it joins that of `peers`.
     pub cluster: Option<NonZeroU64>,
+    /// The modes of prefixes in a cluster that the site founds.
+    pub initial_modes: Vec<(Vec<u8>, Mode)>,
+    /// The modes of prefixes that the site sets once after its start, as soon as its cluster can store them.
+    pub modes: Vec<(Vec<u8>, Mode)>,
     /// Minimum growth of the WAL after which a snapshot is saved.
     pub snapshot_after: u64,
     /// Minimum time between the starts of two saved snapshots, in ms. One can fail if the disk is full.
@@ -34,6 +38,8 @@ impl Settings {
             address: address.into(),
             peers: Vec::new(),
             cluster: Some(NonZeroU64::MIN),
+            initial_modes: Vec::new(),
+            modes: Vec::new(),
             snapshot_after: u64::MAX,
             snapshot_every: 0,
             chunk: 256 << 10,

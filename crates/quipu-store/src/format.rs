@@ -45,3 +45,6 @@ pub(crate) const PATCHES: u8 = 5;
 
 /// The first format with generations.
 pub(crate) const GENERATIONS: u8 = 6;
+
+/// The first format with consistency modes.
+pub const MODES: u8 = 6;

@@ -51,6 +51,7 @@
 //!
 //! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact
 //!   decimals, the numbers of formats, and the stored names of keys.
+//! - `mode.rs`, `presets.rs`: the consistency modes, and those that well-known packages need.
 //! - `causal/`: who made a change, and what its author had seen. `collections/`: compact containers.
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
@@ -74,8 +75,10 @@ mod format;
 mod frame;
 mod generic;
 mod keyspace;
+mod mode;
 mod number;
 pub mod ordered;
+mod presets;
 mod protocol;
 mod replay;
 mod revisions;
@@ -95,13 +98,15 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, is_small};
 pub use execute::{execute, run};
-pub use format::{FORMAT, HOMES, OLDEST};
+pub use format::{FORMAT, HOMES, MODES, OLDEST};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::Keyspace;
+pub use mode::{Mode, prefix_of};
 pub use number::parse_integer;
+pub use presets::{Preset, presets};
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};
 pub use replay::{FIELD_TTLS, PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};

@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use quipu_store::Policy;
+use quipu_store::{Mode, Policy};
 
 use crate::error::StartError;
 use crate::logging::Level;
@@ -37,6 +37,8 @@ pub struct Config {
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
+    /// The consistency modes of key prefixes that the site sets in its cluster when it starts.
+    pub modes: Vec<(Vec<u8>, Mode)>,
     /// The shared log, through which the sites exchange their changes in place of links.
     pub shared_log: Option<SharedLog>,
     /// The ranges of keys that this server holds. `None` stands for all keys.

@@ -5,6 +5,7 @@ use std::num::NonZeroU64;
 use quipu_crdt::{NodeName, VersionVector};
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
+use quipu_store::{Mode, presets};
 
 use super::stop;
 use crate::clock;
@@ -128,11 +129,15 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
 
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
+    let never_waits = config.modes.contains(&(Vec::new(), Mode::Local));
+    let defaults = presets().filter(|preset| preset.is_default && !never_waits);
     Settings {
         address: config.shared_log.as_ref().map(|log| log.address_of(site, &direct)).unwrap_or(direct),
         peers: config.peers.clone(),
         cluster: NonZeroU64::new(fastrand::u64(1..))
             .filter(|_| config.peers.is_empty() && config.shared_log.is_none()),
+        initial_modes: defaults.map(|preset| (preset.prefix.into(), preset.mode)).collect(),
+        modes: config.modes.clone(),
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,

@@ -6,7 +6,7 @@ use std::path::Path;
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Peer, Site, Wal};
-use quipu_store::{HOMES, ordered};
+use quipu_store::{HOMES, MODES, Mode, Store, ordered, presets};
 
 use crate::clock::steady;
 use crate::logging::Logger;
@@ -30,6 +30,8 @@ pub(crate) struct HomeHealth {
     since: Option<u64>,
     /// The problems that were logged last.
     logged: Vec<String>,
+    /// True once the modes were compared with those of a new cluster.
+    has_checked_modes: bool,
     mark: BehindMark,
 }
 
@@ -76,6 +78,13 @@ impl HomeHealth {
         self.homes = ordered::collect(homes);
         self.is_missing =
             has_others && site.store.format() >= HOMES && !site.store.homes.all().contains_key(&b""[..]);
+        if has_others
+            && site.store.format() >= MODES
+            && !std::mem::replace(&mut self.has_checked_modes, true)
+            && let Some(advice) = missing_presets(&site.store)
+        {
+            logger.warn(advice);
+        }
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
         self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(steady));
         let is_due = self.since.is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
@@ -133,4 +142,15 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
         }
     };
     (status, Some(format!("the home {site} {problem}")))
+}
+
+/// Returns the advice for a cluster that lacks modes which a new one has, unless an operator has decided.
+fn missing_presets(store: &Store) -> Option<String> {
+    let is_missing =
+        |prefix: &[u8]| store.homes.mode_of(prefix) == Mode::Decisions && !store.homes.has_choice(prefix);
+    let missing = presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
+    let mut packages: Vec<&str> = missing.map(|preset| preset.package).collect();
+    packages.dedup();
+    (!packages.is_empty()).then(|| format!(
+"some packages go wrong without an error if they run at several sites, and this cluster lacks their modes: run `quipu home --for {}`", packages.join(",")))
 }

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_site::{Effect, EngineRequest, Site, Wal};
-use quipu_store::RESERVED;
+use quipu_store::{Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
@@ -160,7 +160,7 @@ impl Shard {
 
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
-        !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", true, true))
+        !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
     }
 
     pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {

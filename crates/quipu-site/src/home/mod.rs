@@ -34,7 +34,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{Home, Store};
+use quipu_store::Store;
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, Replica};
@@ -101,8 +101,8 @@ pub(crate) struct Homes {
     inboxes: BTreeMap<NodeName, Inbox>,
     positions: Positions,
     limits: Limits,
-    /// The homes by which requests and blocked clients are sorted.
-    sorted_by: BTreeMap<Vec<u8>, Home>,
+    /// The store, and its revision of the homes, by which requests and blocked clients are sorted.
+    sorted_by: Option<(ReplicaId, u64)>,
     /// True if this site is about to stop, and executes nothing more for others.
     is_closed: bool,
 }
@@ -168,8 +168,9 @@ impl Homes {
 
     /// Sorts requests and blocked clients anew if a home has moved. A home that was briefly away forgot them.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
-        if self.sorted_by != *cx.store.homes.all() {
-            self.sorted_by = cx.store.homes.all().clone();
+        let revision = Some((cx.store.id(), cx.store.homes.revision()));
+        if self.sorted_by != revision {
+            self.sorted_by = revision;
             // The sites of these clients ask the new home.
             self.blocked.remove_if(cx.store, |client, store| is_elsewhere(&client.task, store, cx.replica));
             self.requests.reschedule(cx.store, cx.replica);

@@ -1,6 +1,6 @@
 //! The place at which a command runs.
 
-use quipu_store::{CommandSpec, Database, Store};
+use quipu_store::{CommandSpec, Database, Mode, Store, flag};
 
 use crate::protocol::Task;
 use crate::replica::Replica;
@@ -47,32 +47,46 @@ pub(crate) struct CommandCall<'a> {
 }
 
 /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
+#[inline]
 pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Place {
     let CommandCall { database, command, arguments } = call;
-    let decides = command.needs_home(store, database, arguments);
-    if !decides && !store.homes.has_prefixes() {
-        return Place::Everywhere;
-    }
-    let place = |key| place_of(store, key, decides, command.writes || !reads_here);
-    let keys = command.keys_in(arguments).map(|at| place(arguments[at]));
-    keys.reduce(Place::and).unwrap_or_else(|| place(b""))
-}
-
-/// Returns a key's place. The global home counts if it `decides`, a prefix's also if `is_bound`.
-pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool) -> Place {
-    match store.homes.home_of(key) {
-        Some((prefix, home)) if !home.site.is_empty() && (decides || is_bound && !prefix.is_empty()) => {
-            Place::Home { site: home.site.clone(), key: key.to_vec() }
-        }
-        _ => Place::Everywhere,
+    let from = match command.needs_home(store, database, arguments) {
+        // A move needs the consent of the home, whatever runs there.
+        true if command.has(flag::CONFIGURES) => Mode::Local,
+        true => Mode::Decisions,
+        false if command.has(flag::CONFIGURES) || reads_here && !command.writes => return Place::Everywhere,
+        false => Mode::Strong,
+    };
+    match command.only_key(arguments) {
+        Some(key) => place_of(store, key, from),
+        None => place_of_keys(store, call, from),
     }
 }
 
+fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {
+    let keys = call.command.keys_in(call.arguments).map(|at| place_of(store, call.arguments[at], from));
+    keys.reduce(Place::and).unwrap_or_else(|| place_of(store, b"", from))
+}
+
+/// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
+#[inline]
+pub(crate) fn place_of(store: &Store, key: &[u8], from: Mode) -> Place {
+    match (store.homes.mode_of(key) >= from).then(|| site_of(store, key)).flatten() {
+        Some(site) => Place::Home { site: site.to_owned(), key: key.to_vec() },
+        None => Place::Everywhere,
+    }
+}
+
+/// Returns the site that runs a task, or `None` for that of its client.
+///
+/// A task that was meant for the home stays there if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
-    let (prefix, home) = store.homes.home_of(&task.key)?;
-    let is_bound =
-        !(home.site.is_empty() || prefix.is_empty() && task.waits_everywhere() || replica.only_reads());
-    is_bound.then_some(home.site.as_str())
+    let is_bound = task.waits_from().is_none_or(|from| store.homes.mode_of(&task.key) >= from);
+    site_of(store, &task.key).filter(|_| is_bound && !replica.only_reads())
+}
+
+fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
+    store.homes.home_of(key).map(|(_, home)| home.site.as_str()).filter(|site| !site.is_empty())
 }
 
 pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> bool {

@@ -19,6 +19,8 @@ pub(crate) struct Membership {
     outdated: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
     next_dial: u64,
+    /// True once the modes of the settings are set. Later changes by operators stay until the next start.
+    has_set_modes: bool,
 }
 
 impl Membership {
@@ -31,6 +33,8 @@ impl Membership {
         self.outdated = peers.with_joining(others).filter(|name| reads(*name) < newest).collect();
         if !cx.replica.is_loading() {
             cx.store.write_format(self.outdated.iter().copied().map(reads).fold(newest, u8::min));
+            self.has_set_modes =
+                self.has_set_modes || members::set_modes(cx.store, &cx.replica.settings().modes);
         }
     }
 

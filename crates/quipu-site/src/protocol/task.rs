@@ -1,6 +1,6 @@
 //! Tasks: the commands that a home runs for a client of any site.
 
-use quipu_store::CommandSpec;
+use quipu_store::{CommandSpec, Mode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -40,6 +40,11 @@ impl Task {
     /// Returns true if the task is a command that waits at the site of its client.
     pub(crate) fn waits_everywhere(&self) -> bool {
         self.can_wait().is_some_and(|command| !command.has_home())
+    }
+
+    /// Returns the weakest mode in which the task runs at the home, if it is a command that waits.
+    pub(crate) fn waits_from(&self) -> Option<Mode> {
+        self.waits().map(|command| if command.has_home() { Mode::Decisions } else { Mode::Strong })
     }
 
     /// Returns the number of units that the only command takes from a stock.

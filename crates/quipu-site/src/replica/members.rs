@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{HOMES, Store, ordered};
+use quipu_store::{HOMES, MODES, Mode, Store, ordered};
 
-use crate::settings::ON_SHARED_LOG;
+use crate::settings::{ON_SHARED_LOG, Settings};
 
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -32,13 +32,28 @@ pub(crate) fn cluster(store: &Store) -> u64 {
     store.reserved_field(b"").and_then(|number| String::from_utf8_lossy(&number).parse().ok()).unwrap_or(0)
 }
 
-/// Founds a cluster. This site becomes its home, unless `format` is that of a release without homes.
-pub(crate) fn found(store: &mut Store, number: u64, format: u8) {
+/// Founds a cluster. This site becomes its home, unless its format is that of a release without homes.
+pub(crate) fn found(store: &mut Store, number: u64, settings: &Settings) {
     store.write_reserved(b"", number.to_string().as_bytes());
-    if format >= HOMES {
-        store.write_format(format);
+    if settings.format >= HOMES {
+        store.write_format(settings.format);
         store.set_home(b"", store.id().node.as_str(), false);
     }
+    set_modes(store, &settings.initial_modes);
+    set_modes(store, &settings.modes);
+}
+
+/// Sets the modes of prefixes that have another one. Returns false if the format has no modes.
+pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
+    if store.format() < MODES {
+        return false;
+    }
+    for (prefix, mode) in modes {
+        if store.homes.chosen_mode(prefix) != Some(*mode) {
+            store.set_mode(prefix, Some(*mode));
+        }
+    }
+    true
 }
 
 /// Removes all other members, and gives the cluster a new number.

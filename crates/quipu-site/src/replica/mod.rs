@@ -76,7 +76,7 @@ impl Replica {
         store.recent.allow_flush(false);
         if members::cluster(store) == 0 {
             match replica.settings.cluster {
-                Some(number) => members::found(store, number.get(), replica.settings.format),
+                Some(number) => members::found(store, number.get(), &replica.settings),
                 None => replica.refusal = Some(Refusal::Loading),
             }
         }

@@ -237,7 +237,7 @@ impl SharedLog {
         }
         let is_founder = self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
         if members::cluster(cx.store) == 0 && is_founder {
-            members::found(cx.store, self.owner, cx.replica.settings().format);
+            members::found(cx.store, self.owner, cx.replica.settings());
         }
         if members::cluster(cx.store) != 0 {
             cx.replica.open(cx.store);

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database};
+use quipu_store::{CommandSpec, Database, Mode};
 
 use super::Site;
 use crate::home::executor::{self, Guard, TaskScope};
@@ -31,6 +31,7 @@ impl Site {
     }
 
     /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
+    #[inline]
     pub fn place(
         &self,
         database: Database,
@@ -41,9 +42,9 @@ impl Site {
         routing::place(&self.store, CommandCall { database, command, arguments }, reads_here)
     }
 
-    /// Returns a key's place. The global home counts if it `decides`, a prefix's also if `is_bound`.
-    pub fn place_of(&self, key: &[u8], decides: bool, is_bound: bool) -> Place {
-        routing::place_of(&self.store, key, decides, is_bound)
+    /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
+    pub fn place_of(&self, key: &[u8], from: Mode) -> Place {
+        routing::place_of(&self.store, key, from)
     }
 
     /// Returns true if commands with this place can run here and now.

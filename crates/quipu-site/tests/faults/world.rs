@@ -204,6 +204,7 @@ impl World {
             snapshot_every: 0,
             chunk: CHUNK,
             format: self.places[at].format,
+            ..Settings::new("")
         };
         let mut site = Site::open(opened, settings, incarnation);
         if self.places[at].directory.is_behind() {

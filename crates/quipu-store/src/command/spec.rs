@@ -417,6 +417,12 @@ impl CommandSpec {
         self.accesses(args).map(|(at, _)| at)
     }
 
+    /// Returns the key in `args`, if the command always has exactly one and that comes first.
+    #[inline]
+    pub fn only_key<'a>(&self, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+        args.first().copied().filter(|_| self.key_range == KeyRange::FIRST && !self.has(flag::MOVABLE_KEYS))
+    }
+
     /// Returns the keys of a call.
     pub fn keys_of<'a>(&self, call: &[&'a [u8]]) -> Vec<&'a [u8]> {
         self.keys_in(&call[1..]).map(|at| call[at + 1]).collect()

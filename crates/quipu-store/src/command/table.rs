@@ -4,8 +4,8 @@
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
-    BEGINS_BATCH, BY_POSITION, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE, MOVES_HOME, NO_MANDATORY_KEYS,
-    NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR, STALE, TOUCH, WRITE,
+    BEGINS_BATCH, BY_POSITION, CONFIGURES, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE, MOVES_HOME,
+    NO_MANDATORY_KEYS, NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR, STALE, TOUCH, WRITE,
 };
 use super::key_spec::KeySearch::{Counted, Keyword, Streams, Unknown};
 use super::key_spec::{
@@ -429,8 +429,10 @@ const QUIPU: &[(Spec, Handler)] = &[
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
-    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
+    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE]]", "Lists or moves homes"), OnKeys(homes::home)),
+    (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
+        .doc("[prefix LOCAL|DECISIONS|STRONG|REMOVE]", "Lists or sets consistency modes"), OnKeys(homes::consistency)),
     (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),
     (Spec::new("quipu.explain", 2, READ | NO_TOUCH).key(1, READS).also_in(&["keyspace"]).doc("key", "Shows a key's concurrent values"), OnKeys(keys::explain)),
 ];

@@ -1,11 +1,16 @@
-//! `QUIPU.HOME` and `QUIPU.FENCE`.
+//! `QUIPU.HOME`, `QUIPU.CONSISTENCY` and `QUIPU.FENCE`.
 
 use crate::database::{Database, key_at};
-use crate::format::{HOMES, REMOVALS};
+use crate::format::{HOMES, MODES, REMOVALS};
+use crate::mode::{Mode, prefix_of};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
 use crate::store::Store;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
+const NO_MODE: &str =
+    "ERR no mode was chosen for this prefix: QUIPU.HOME lists those that have a home of their own";
+const NO_HOME: &str =
+    "ERR these keys have no home: name a site with QUIPU.HOME first, or remove their entry NONE there";
 const NO_LOCK: &str = "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
 
 /// Returns true if this call moves a home with its consent.
@@ -42,6 +47,10 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
         check_new_home(store, site)?;
     }
     store.set_home(prefix, site, forced);
+    // Naming the home of a prefix also says which commands run there.
+    if !prefix.is_empty() && store.homes.chosen_mode(prefix).is_some() {
+        store.set_mode(prefix, None);
+    }
     Ok(())
 }
 
@@ -70,6 +79,29 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     Ok(())
 }
 
+/// `QUIPU.CONSISTENCY [prefix LOCAL|DECISIONS|STRONG|REMOVE]`: lists or changes the modes of prefixes.
+pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    let (prefix, mode) = match args {
+        [] => {
+            let modes = store.homes.modes().map(|(prefix, mode)| (shown(prefix), mode.name()));
+            return reply(out, modes.collect::<Vec<_>>());
+        }
+        [prefix, mode] if is(mode, "remove") => (prefix_of(prefix), None),
+        [prefix, mode] => {
+            (prefix_of(prefix), Some(String::from_utf8_lossy(mode).parse().map_err(|_| ErrorReply::MISUSE)?))
+        }
+        _ => return Err(ErrorReply::MISUSE),
+    };
+    store.require(MODES, "consistency modes")?;
+    let has_home = store.homes.home_of(prefix).is_some_and(|(_, home)| !home.site.is_empty());
+    match mode {
+        None if store.homes.chosen_mode(prefix).is_none() => return Err(ErrorReply::new(NO_MODE)),
+        Some(Mode::Decisions | Mode::Strong) if !has_home => return Err(ErrorReply::new(NO_HOME)),
+        _ => store.set_mode(prefix, mode),
+    }
+    reply(out, OK)
+}
+
 /// `QUIPU.FENCE key`: a number that grows with each holder of a lock.
 pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     match store.fence(args[0]) {
@@ -80,11 +112,14 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// Returns each prefix with its home, as `QUIPU.HOME` names them.
 fn list(store: &Store) -> Vec<(&[u8], &str)> {
-    let named = store.homes.all().iter().map(|(prefix, home)| {
-        let prefix: &[u8] = if prefix.is_empty() { b"*" } else { prefix };
-        (prefix, if home.site.is_empty() { "NONE" } else { &home.site })
-    });
-    named.collect()
+    let homes = store.homes.all().iter();
+    homes
+        .map(|(prefix, home)| (shown(prefix), if home.site.is_empty() { "NONE" } else { &home.site }))
+        .collect()
+}
+
+const fn shown(prefix: &[u8]) -> &[u8] {
+    if prefix.is_empty() { b"*" } else { prefix }
 }
 
 /// Returns the name of a site, if it is a member.

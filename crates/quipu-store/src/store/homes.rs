@@ -11,12 +11,14 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::fences::{Doubt, EPOCHS, Fences, old_token};
+use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
 use crate::database::key_at;
 use crate::format::SERIES;
 use crate::keyspace::Content;
+use crate::mode::Mode;
 use crate::types::string::value::CLOCK_BITS;
-use crate::types::{Change, Home};
+use crate::types::{Change, Home, ModeChoice};
 
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";
@@ -34,12 +36,16 @@ pub(super) type ByPrefix = BTreeMap<Vec<u8>, Home>;
 
 /// The homes of all keys.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+
 pub struct HomeMap {
     /// The homes by prefix.
     by_prefix: ByPrefix,
     /// The removals of homes by prefix. They win over concurrent moves with a lower epoch.
     removed: ByPrefix,
+    choices: ModeChoices,
+    modes: ModeTable,
+    /// The number of times that a home or a mode has changed, since the store was created.
+    revision: u64,
     fences: Fences,
     /// The latest move by force to this site, until the host takes it.
     forced: Option<Forced>,
@@ -47,8 +53,7 @@ pub struct HomeMap {
     has_own: bool,
     /// True if another site is a home.
     has_others: bool,
-    /// True if some homes are not those of all keys.
-    has_prefixes: bool,
+
     /// True while a home decides: the strings that it writes can be locks.
     is_deciding: bool,
 }
@@ -81,10 +86,30 @@ impl HomeMap {
         self.forced.take()
     }
 
-    /// Returns true if some keys have a home of their own. It runs all commands on them.
+    /// Returns the consistency mode of a stored name or a channel: that of its longest prefix.
     #[inline]
-    pub const fn has_prefixes(&self) -> bool {
-        self.has_prefixes
+    pub fn mode_of(&self, name: &[u8]) -> Mode {
+        self.modes.of_key(key_at(name))
+    }
+
+    /// Returns each prefix with its mode, beginning with the empty one.
+    pub fn modes(&self) -> impl Iterator<Item = (&[u8], Mode)> {
+        self.modes.iter()
+    }
+
+    /// Returns true if an operator has chosen or removed the mode of exactly this prefix.
+    pub fn has_choice(&self, prefix: &[u8]) -> bool {
+        self.choices.contains_key(prefix)
+    }
+
+    /// Returns the mode that an operator has chosen for exactly this prefix.
+    pub fn chosen_mode(&self, prefix: &[u8]) -> Option<Mode> {
+        self.choices.get(prefix)?.mode
+    }
+
+    /// Returns a number that grows whenever a home or a mode changes in this store.
+    pub const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// Returns the home that takes the keys with a prefix if the home of this prefix is removed.
@@ -122,12 +147,15 @@ impl HomeMap {
         for (prefix, home) in other.by_prefix.iter().chain(&other.removed) {
             self.note_home(prefix, home, SERIES, me);
         }
+        for (prefix, choice) in &other.choices {
+            self.note_mode(prefix, *choice, me);
+        }
         self.fences.merge(other.fences);
     }
 
     /// Returns what format 6 has added to the head of a snapshot.
     pub(super) fn head_extension(&self) -> impl Serialize {
-        (&self.removed, &self.fences)
+        (&self.removed, &self.fences, &self.choices)
     }
 
     /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
@@ -136,16 +164,17 @@ impl HomeMap {
         if format < SERIES {
             homes.fences.note_old_epoch(homes.epoch());
         } else {
-            (homes.removed, homes.fences) = postcard::take_from_bytes(rest).ok()?.0;
+            (homes.removed, homes.fences, homes.choices) = postcard::take_from_bytes(rest).ok()?.0;
         }
-        homes.find_others(me);
+        homes.update(me);
         Some(homes)
     }
 
-    /// Notes a change of homes or a series, written in `format`. Returns false for any other change.
+    /// Notes a change of homes or modes, or a series, written in `format`. Returns false for any other change.
     fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
+            Change::Mode { prefix, choice } => self.note_mode(prefix, *choice, me),
             Change::Series { incarnation, from, token } => {
                 self.fences.add(*incarnation, *from, *token);
                 if incarnation.node == me.node && *incarnation != me {
@@ -174,9 +203,16 @@ impl HomeMap {
         };
         old.remove(prefix);
         new.insert(prefix.to_vec(), home.clone());
-        self.find_others(me);
+        self.update(me);
         if home.from.is_empty() {
             self.note_forced(prefix, me, Forced::Elsewhere);
+        }
+    }
+
+    fn note_mode(&mut self, prefix: &[u8], choice: ModeChoice, me: ReplicaId) {
+        if self.choices.get(prefix) < Some(&choice) {
+            self.choices.insert(prefix.to_vec(), choice);
+            self.update(me);
         }
     }
 
@@ -187,11 +223,13 @@ impl HomeMap {
         }
     }
 
-    fn find_others(&mut self, me: ReplicaId) {
+    /// Derives the remaining fields from the homes and the choices of modes.
+    fn update(&mut self, me: ReplicaId) {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.by_prefix.values().any(is_other);
         self.has_own = self.by_prefix.values().any(|home| home.site == me.node.as_str());
-        self.has_prefixes = self.by_prefix.keys().any(|prefix| !prefix.is_empty());
+        self.modes = ModeTable::new(&self.choices, &self.by_prefix);
+        self.revision += 1;
     }
 
     fn of_key(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
@@ -227,6 +265,12 @@ impl Store {
     /// Removes the home of a prefix, as [`Store::set_home`] moves it. The next shorter prefix takes over.
     pub(crate) fn remove_home(&mut self, prefix: &[u8], forced: bool) {
         self.set_home(prefix, REMOVED, forced);
+    }
+
+    /// Chooses the mode of the keys with a prefix, or lets the next shorter prefix apply. Needs format 6.
+    pub fn set_mode(&mut self, prefix: &[u8], mode: Option<Mode>) {
+        let epoch = self.homes.choices.get(prefix).map_or(0, |choice| choice.epoch) + 1;
+        self.decide(&Change::Mode { prefix: Bytes::new(prefix), choice: ModeChoice { epoch, mode } });
     }
 
     /// Passes a home on from this site, which may still wait for the `time` of the home's clock.
@@ -283,7 +327,7 @@ impl Store {
         if !self.homes.is_deciding() {
             return 0;
         }
-        let home = self.homes.home_of(key).filter(|(_, home)| !home.site.is_empty());
+        let home = self.homes.home_of(key).filter(|_| self.homes.mode_of(key) != Mode::Local);
         let Some(epoch) = home.map(|(_, home)| home.epoch) else { return 0 };
         let me = self.id();
         if self.format >= SERIES

@@ -12,9 +12,10 @@
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
+//! - `modes.rs`: the consistency mode of each key.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
-//! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `number`, `ordered`, `protocol`, `types`.
+//! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`, `protocol`, `types`.
 
 mod answers;
 mod eviction;
@@ -23,6 +24,7 @@ mod fences;
 mod flush;
 mod homes;
 mod missing;
+mod modes;
 mod outbox;
 mod peers;
 mod replay;

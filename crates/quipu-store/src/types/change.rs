@@ -9,6 +9,7 @@ use super::{AnyChange, Kind};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::RESERVED;
 use crate::format::OLDEST;
+use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
 
@@ -113,6 +114,8 @@ pub(crate) enum Change<'a> {
     Bit { key: &'a Bytes, at: u32, digit: Digit },
     /// Begins a series of fencing tokens at the change `from` of the author, `incarnation`. Since format 6.
     Series { incarnation: ReplicaId, from: u64, token: u64 },
+    /// Chooses the consistency mode of the keys with a prefix. Since format 6.
+    Mode { prefix: &'a Bytes, choice: ModeChoice },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -128,6 +131,15 @@ pub struct Home {
     pub(crate) time: u64,
     /// The time by which its clock was behind that of its host.
     pub(crate) lag: u64,
+}
+
+/// An operator's choice of a mode. Of two concurrent ones the greater wins: the stronger mode, in one epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ModeChoice {
+    /// The number of choices for the prefix, with this one.
+    pub(crate) epoch: u64,
+    /// `None` lets the next shorter prefix apply.
+    pub(crate) mode: Option<Mode>,
 }
 
 /// The value that a patch changes.
@@ -203,7 +215,7 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Series { .. }) {
+        if matches!(self, Self::Series { .. } | Self::Mode { .. }) {
             6
         } else if matches!(
             self,
@@ -285,7 +297,7 @@ impl Change<'_> {
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
-            Self::Home { .. } | Self::Result { .. } | Self::Series { .. } => RESERVED,
+            Self::Home { .. } | Self::Result { .. } | Self::Series { .. } | Self::Mode { .. } => RESERVED,
         }
     }
 }

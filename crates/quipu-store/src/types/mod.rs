@@ -9,7 +9,7 @@
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 //!
-//! Imports: `causal`, `collections`, `database`, `format`, `number`, `ordered`, `varint`.
+//! Imports: `causal`, `collections`, `database`, `format`, `mode`, `number`, `ordered`, `varint`.
 //! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `ordered`, `protocol`, `store`.
 
 pub(crate) mod change;
@@ -34,7 +34,7 @@ use smallvec::SmallVec;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::Container;
 use change::FieldSum;
-pub(crate) use change::{Change, FreedIncrements, Home, SeenSum, SeenSums, Target};
+pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, SeenSums, Target};
 pub(crate) use counter::ids::Ids;
 pub(crate) use hash::Fields;
 pub(crate) use hll::HllShares;

@@ -17,8 +17,8 @@ use std::str::FromStr;
 
 use clap::{Arg, Args, CommandFactory, Parser};
 use quipu_server::{
-    Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, SettingsFile, StartError, serve,
-    size,
+    Config, Fsync, LegacyCredentials, Level, Mode, Policy, PreviousSite, Ready, SettingsFile, StartError,
+    prefix_of, serve, size,
 };
 
 use crate::exit::Exit;
@@ -93,6 +93,13 @@ struct Settings {
         help_heading = REPLICATION
     )]
     peer: Vec<Given<Address>>,
+    /// Which commands run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong (all, as on
+    /// one Redis) [default: decisions]
+    ///
+    /// PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. Each start sets these modes for the
+    /// whole cluster. `quipu home` changes them while it runs.
+    #[arg(long, value_name = "MODE", env = "QUIPU_CONSISTENCY", value_delimiter = ',', help_heading = REPLICATION)]
+    consistency: Vec<Given<PrefixMode>>,
     #[command(flatten)]
     log: LogFlags,
     #[command(flatten)]
@@ -194,6 +201,23 @@ impl FromStr for Address {
         let (host, port) = text.rsplit_once(':').unwrap_or_default();
         let is_valid = !host.is_empty() && port.parse::<u16>().is_ok();
         if is_valid { Ok(Self(text.to_owned())) } else { Err("expected HOST:PORT, such as 127.0.0.1:6379") }
+    }
+}
+
+/// The consistency mode of a key prefix, or of all keys.
+#[derive(Clone, Debug)]
+struct PrefixMode(Vec<u8>, Mode);
+
+impl FromStr for PrefixMode {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (prefix, mode) = text.rsplit_once('=').unwrap_or(("", text));
+        let mode = mode
+            .trim()
+            .parse()
+            .map_err(|_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local")?;
+        Ok(Self(prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
     }
 }
 
@@ -389,6 +413,7 @@ impl Settings {
             bind: first_list(self.bind, other.bind),
             data: first(self.data, other.data),
             peer: first_list(self.peer, other.peer),
+            consistency: first_list(self.consistency, other.consistency),
             log: self.log.or(other.log),
             ranges: self.ranges.or(other.ranges),
             announce: first(self.announce, other.announce),
@@ -420,6 +445,10 @@ impl Settings {
             or_next_port: port.is_none(),
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
             peers: values(self.peer).into_iter().map(|address| address.0).collect(),
+            modes: values(self.consistency)
+                .into_iter()
+                .map(|PrefixMode(prefix, mode)| (prefix, mode))
+                .collect(),
             shared_log: self.log.settings(),
             ranges: None,
             announce: value(self.announce).map(|address| address.0),

@@ -1,7 +1,7 @@
 //! Commands that a home runs for the clients of this site.
 
 use quipu_site::{Place, SEVERAL, Task};
-use quipu_store::{CommandSpec, ScriptSource, Store, flag};
+use quipu_store::{CommandSpec, Mode, ScriptSource, Store, flag};
 use serde_bytes::ByteBuf;
 
 use super::{HomeRequest, Session};
@@ -51,7 +51,7 @@ impl Session {
         if self.transaction.is_running() {
             return Err("ERR this command runs at the home: call it without MULTI".into());
         }
-        let place = shard.site.place_of(b"", true, true);
+        let place = shard.site.place_of(b"", Mode::Decisions);
         self.ask(server, range, place, vec![to_owned(args)], None).map(|()| true)
     }
 
@@ -70,7 +70,7 @@ impl Session {
             .transaction
             .watched()
             .chain(taken_from(queue))
-            .map(|name| shard.site.place_of(name, true, true));
+            .map(|name| shard.site.place_of(name, Mode::Decisions));
         let mut place = homes.fold(Place::Everywhere, Place::and);
         let mut commands = Vec::new();
         let mut local = None;

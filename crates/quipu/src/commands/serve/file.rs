@@ -9,7 +9,7 @@ use crate::commands::read_text;
 use crate::exit::Exit;
 
 /// Settings with several values, which may be separated by spaces.
-const LISTS: [&str; 3] = ["bind", "http-origin", "peer"];
+const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
 
 /// One line of the file.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,0 +1,51 @@
+//! The consistency modes of keys.
+//!
+//! Imports: nothing.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// The commands on a key that run at its home. Frames contain the position of a variant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Mode {
+    /// None: every site decides alone.
+    Local,
+    /// Those that need a single decision, such as locks, pops and scripts.
+    #[default]
+    Decisions,
+    /// All of them, so that the sites behave as one Redis.
+    Strong,
+}
+
+impl Mode {
+    /// Returns the name by which users choose the mode.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Local => "local",
+            Self::Decisions => "decisions",
+            Self::Strong => "strong",
+        }
+    }
+}
+
+impl fmt::Display for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Mode {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let mut modes = [Self::Local, Self::Decisions, Self::Strong].into_iter();
+        modes.find(|mode| text.eq_ignore_ascii_case(mode.name())).ok_or("expected local, decisions or strong")
+    }
+}
+
+/// Returns the prefix that a user means. A final `*`, as in `cart:*` or `*`, stands for the rest of the key.
+pub fn prefix_of(pattern: &[u8]) -> &[u8] {
+    pattern.strip_suffix(b"*").unwrap_or(pattern)
+}

@@ -1,0 +1,72 @@
+//! The consistency mode of each key, by prefix.
+//!
+//! A mode names no site. The keys follow their home, so a move of the home needs no change here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::mode::Mode;
+use crate::types::{Home, ModeChoice};
+
+/// The operators' latest choice for each prefix.
+pub(super) type ModeChoices = BTreeMap<Vec<u8>, ModeChoice>;
+
+/// The modes that result from the operators' choices and from the homes.
+pub(super) struct ModeTable {
+    /// The mode of keys that have none of the prefixes.
+    default: Mode,
+    /// The prefixes in order. Of those that one key has, the longest is the last.
+    prefixes: Vec<(Vec<u8>, Mode)>,
+    /// A Bloom filter of the prefixes' first bytes. Most keys need no search.
+    initials: u64,
+}
+
+impl Default for ModeTable {
+    fn default() -> Self {
+        Self::new(&BTreeMap::new(), &BTreeMap::new())
+    }
+}
+
+impl ModeTable {
+    pub(super) fn new(choices: &ModeChoices, homes: &BTreeMap<Vec<u8>, Home>) -> Self {
+        let chosen = || choices.iter().filter_map(|(prefix, choice)| Some((prefix, choice.mode?)));
+        let mode_of = |key: &[u8]| {
+            let home = homes.iter().rfind(|(prefix, _)| key.starts_with(prefix));
+            let Some((home, _)) = home.filter(|(_, home)| !home.site.is_empty()) else { return Mode::Local };
+            match chosen().rfind(|(prefix, _)| key.starts_with(prefix)) {
+                Some((prefix, mode)) if prefix.len() >= home.len() => mode,
+                _ if home.is_empty() => Mode::Decisions,
+                // A prefix with a home of its own has always run all its commands there.
+                _ => Mode::Strong,
+            }
+        };
+        let mut names = BTreeSet::new();
+        names.extend(
+            chosen().map(|(prefix, _)| prefix).chain(homes.keys()).filter(|prefix| !prefix.is_empty()),
+        );
+        Self {
+            default: mode_of(b""),
+            initials: names.iter().fold(0, |initials, prefix| initials | initial(prefix)),
+            prefixes: names.into_iter().map(|prefix| (prefix.clone(), mode_of(prefix))).collect(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn of_key(&self, key: &[u8]) -> Mode {
+        if self.initials & initial(key) == 0 {
+            return self.default;
+        }
+        let has = |prefix: &[u8]| prefix.first() == key.first() && key.starts_with(prefix);
+        self.prefixes.iter().rfind(|(prefix, _)| has(prefix)).map_or(self.default, |(_, mode)| *mode)
+    }
+
+    /// Returns each prefix with its mode, beginning with the empty one.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], Mode)> {
+        let prefixes = self.prefixes.iter().map(|(prefix, mode)| (&prefix[..], *mode));
+        std::iter::once((&[][..], self.default)).chain(prefixes)
+    }
+}
+
+#[inline]
+fn initial(key: &[u8]) -> u64 {
+    key.first().map_or(0, |byte| 1 << (byte % 64))
+}
