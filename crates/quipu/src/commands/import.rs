@@ -12,8 +12,7 @@ use std::time::Duration;
 use clap::Args;
 use quipu_server::migration::{Import, ImportError, Summary, connect, import_files, with_slots};
 
-use super::connection::Connection;
-use super::sites::Server;
+use super::connection::{Connection, Server};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, complain, present, say};

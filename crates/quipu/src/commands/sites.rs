@@ -1,63 +1,18 @@
 //! `quipu members`, `quipu forget`, `quipu home` and `quipu move`: commands for running servers.
 
-use std::io::{Read, Write};
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::connect;
 
-use super::connection::Connection;
+use super::connection::Access;
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, present, say};
-
-/// The address and password of a running server.
-#[derive(Args, Clone, Debug)]
-pub(super) struct Server {
-    /// Address of any server in the cluster
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
-    pub(super) server: String,
-    /// Password of the server
-    #[arg(long, value_name = "PASSWORD", env = "QUIPU_REQUIREPASS", hide_env_values = true)]
-    pub(super) requirepass: Option<String>,
-}
 
 /// Longest time in which a server must receive a range, and the interval between two looks.
 const PATIENCE: Duration = Duration::from_mins(10);
 const LOOK: Duration = Duration::from_millis(100);
-
-/// Longest time in which a server must reply. A command for the home fails after 10 seconds.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Parts of errors, with the cause and the cure.
-const CURES: [(&str, &str); 5] = [
-    ("NOAUTH", "requires a password: set --requirepass"),
-    ("accepts only TLS", "accepts only TLS: set --cacert"),
-    ("CertificateRequired", "requires a certificate: set --cert and --key"),
-    ("UnknownIssuer", "has a certificate that is not signed by a CA in --cacert"),
-    ("InvalidContentType", "does not use TLS: omit --cacert"),
-];
-
-/// The same, with what encrypted connections and users need.
-#[derive(Args, Clone, Debug)]
-struct Access {
-    #[command(flatten)]
-    server: Server,
-    /// User to authenticate as
-    #[arg(long, value_name = "NAME", default_value = "default")]
-    user: String,
-    /// Use TLS, and trust the CA certificates in this file
-    #[arg(long, value_name = "FILE")]
-    cacert: Option<PathBuf>,
-    /// Client certificate, if the server requires one
-    #[arg(long, value_name = "FILE", requires_all = ["key", "cacert"])]
-    cert: Option<PathBuf>,
-    /// Private key of the client certificate
-    #[arg(long, value_name = "FILE", requires = "cert")]
-    key: Option<PathBuf>,
-}
 
 /// List the sites (replicas) of a cluster.
 ///
@@ -158,7 +113,7 @@ impl HomeCommand {
             if self.access.at_home()?.is_none_or(|home| home.call(words).is_err()) {
                 return Err(Exit::usage(format!(
                     "the home does not answer {}: if it is lost, add --force; its latest decisions may then be made twice",
-                    self.access.server.server
+                    self.access.address()
                 )));
             }
         }
@@ -171,16 +126,14 @@ impl MoveCommand {
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let (range, from) = (self.range.to_string(), &self.access);
-        let mut to = from.clone();
-        to.server.server.clone_from(&self.to);
+        let to = from.at(&self.to);
         let id = ["CLUSTER", "MYID"];
         if from.ask(&id)? == to.ask(&id)? {
             return Err(Exit::usage("--server and --to are the same server"));
         }
         let mut left = from.held()?;
         if !left.contains(&range) {
-            let problem =
-                format!("{} does not hold range {range}, only {}", from.server.server, left.join(","));
+            let problem = format!("{} does not hold range {range}, only {}", from.address(), left.join(","));
             return Err(Exit::usage(problem));
         }
         left.retain(|held| *held != range);
@@ -205,9 +158,9 @@ impl MoveCommand {
         }
         while from.still_has(&range)? {
             if begin.elapsed() > PATIENCE {
-                return Err(Exit::crash(format!("{} has not released range {range}", from.server.server)));
+                return Err(Exit::crash(format!("{} has not released range {range}", from.address())));
             }
-            line.tell(|| format!("{} is handing over range {range}", from.server.server));
+            line.tell(|| format!("{} is handing over range {range}", from.address()));
             sleep(LOOK);
         }
         line.finish();
@@ -236,48 +189,6 @@ impl Access {
         let [prefix, home, ..] = &homes[..] else { return Ok(None) };
         let mut members = members.as_chunks::<3>().0.iter();
         let member = members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
-        Ok(member.map(|[_, address, _]| {
-            let mut access = self.clone();
-            access.server.server.clone_from(address);
-            access
-        }))
-    }
-
-    /// Sends a command and returns the texts and numbers of its reply in order.
-    fn ask(&self, words: &[&str]) -> Result<Vec<String>, Exit> {
-        self.call(words).map_err(|error| Exit::usage(self.problem(&error)))
-    }
-
-    fn call(&self, words: &[&str]) -> std::io::Result<Vec<String>> {
-        if let Some(authorities) = &self.cacert {
-            let identity = self.cert.as_deref().zip(self.key.as_deref());
-            return self.talk(Connection::new(connect(&self.server.server, authorities, identity)?), words);
-        }
-        let connection = Connection::open(&self.server.server)?;
-        connection.set_patience(REPLY_TIMEOUT)?;
-        self.talk(connection, words)
-    }
-
-    fn talk<S: Read + Write>(
-        &self,
-        mut connection: Connection<S>,
-        words: &[&str],
-    ) -> std::io::Result<Vec<String>> {
-        if let Some(password) = self.server.requirepass.as_ref().filter(|password| !password.is_empty()) {
-            connection.ask(&["AUTH", &self.user, password])?;
-        }
-        connection.ask(words)
-    }
-
-    /// Describes an error of the connection, or one that the server has replied with.
-    fn problem(&self, error: &std::io::Error) -> String {
-        let (server, text) = (&self.server.server, error.to_string());
-        if let Some((_, cure)) = CURES.iter().find(|(part, _)| text.contains(part)) {
-            format!("{server} {cure}")
-        } else if error.kind() == std::io::ErrorKind::Other {
-            format!("{server} refuses: {text}")
-        } else {
-            format!("no answer from {server}: {text}")
-        }
+        Ok(member.map(|[_, address, _]| self.at(address)))
     }
 }
