@@ -1,9 +1,10 @@
 //! The entry to the store's commands.
 //!
-//! Imports: `command`, `database`, `protocol`, `script`, `store`.
+//! Imports: `command`, `database`, `notifications`, `protocol`, `script`, `store`.
 
 use crate::command::CommandSpec;
 use crate::database::Database;
+use crate::notifications::call_with_events;
 use crate::protocol::{ErrorReply, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;
@@ -29,14 +30,14 @@ pub fn run(
     args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    if database == Database::STORED && !command.is_script() {
+    if database == Database::STORED && !command.is_script() && !store.events.is_on() {
         command.call_with_names(store, database, args, out);
     } else {
         run_other(store, database, command, args, out);
     }
 }
 
-/// Executes a script, or a command whose keys are not their stored names.
+/// Executes a script, a command whose keys are not their stored names, or one that may raise events.
 fn run_other(
     store: &mut Store,
     database: Database,
@@ -44,6 +45,9 @@ fn run_other(
     args: &[&[u8]],
     out: &mut dyn Output,
 ) {
+    if command.writes && store.events.is_on() && !command.is_script() {
+        return call_with_events(store, database, command, args, out);
+    }
     if !command.is_script() || !command.takes(args.len() + 1) {
         return command.call(store, database, args, out);
     }

@@ -40,6 +40,9 @@ pub(crate) const REMOVALS: u8 = 6;
 /// The first format with series.
 pub(crate) const SERIES: u8 = 6;
 
+/// The first format whose frames have keyspace events.
+pub(crate) const EVENTS: u8 = 6;
+
 /// The first format with patches.
 pub(crate) const PATCHES: u8 = 5;
 

@@ -59,6 +59,7 @@
 //! - `store/`: [`Store`] and its parts. It makes changes. `revisions.rs`: metadata that shards share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
+//! - `notifications.rs`: the keyspace events of commands.
 //! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
@@ -76,6 +77,7 @@ mod frame;
 mod generic;
 mod keyspace;
 mod mode;
+mod notifications;
 mod number;
 pub mod ordered;
 mod presets;
@@ -105,6 +107,7 @@ pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::Keyspace;
 pub use mode::{Mode, prefix_of};
+pub use notifications::raise_expired;
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};
@@ -113,8 +116,9 @@ pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
-    Answers, Cursor, EvictionOrder, EvictionPool, Forced, HomeMap, LoadedSnapshot, Lookups, Outbox,
-    PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, Stale, Store, Ttl, Watches,
+    Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,
+    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, Stale, Store,
+    Ttl, Watches,
 };
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};

@@ -114,6 +114,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     server.shards.add(shard);
     // The new shard needs the rules for scripts.
     server.read_users();
+    server.apply_event_filter();
     Ok(opened)
 }
 

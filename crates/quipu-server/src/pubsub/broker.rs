@@ -2,13 +2,12 @@
 
 use std::rc::Rc;
 
-use quipu_store::Store;
 use tokio::sync::Notify;
 
 use super::channels::{Channels, Subscriptions};
 use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
-use super::keyspace_events::{Events, Notifier};
+use super::keyspace_events::Events;
 use crate::registry::Client;
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
@@ -46,9 +45,8 @@ impl Broker {
         own.remove(&mut self.channels, is_pattern, name, client)
     }
 
-    /// Sets `notify-keyspace-events`. Returns false if a flag is unknown.
-    pub(crate) fn enable_events(&mut self, flags: &str) -> bool {
-        self.events.set(flags)
+    pub(crate) const fn events_mut(&mut self) -> &mut Events {
+        &mut self.events
     }
 
     pub(crate) fn add_route(&mut self, address: String) {
@@ -85,10 +83,6 @@ impl Broker {
 
     pub(crate) fn note_pressure(&mut self, range: u16, pressure: Pressure) {
         self.congestion.update(Some(range), pressure);
-    }
-
-    pub(crate) const fn notifier<'a>(&'a self, store: &'a mut Store) -> Notifier<'a> {
-        Notifier::new(&self.events, &self.channels, store)
     }
 
     pub(crate) const fn channels(&self) -> &Channels {

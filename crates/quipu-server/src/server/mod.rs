@@ -166,6 +166,14 @@ impl Server {
         }
     }
 
+    /// Passes the settings of keyspace notifications to all shards, and through them to the other sites.
+    pub(crate) fn apply_event_filter(&mut self) {
+        for shard in self.shards.iter_mut() {
+            shard.site.set_event_filter(self.global.broker.events().filter());
+            shard.request_commit();
+        }
+    }
+
     /// Returns the error for keys that do not belong together, or not to this server.
     pub(crate) fn misplaced<'a>(
         &self,

@@ -27,6 +27,7 @@ impl Shard {
         }
         let end = self.wal.end();
         self.site.commit(&mut self.wal, now());
+        self.publish_events(global);
         self.invalidate(global, None);
         global.tracking.broadcast(&global.clients);
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
@@ -145,6 +146,7 @@ impl Shard {
         if has_grown {
             self.notify_progress();
         }
+        self.publish_events(global);
         effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
         self.invalidate(global, None);
@@ -160,12 +162,8 @@ impl Shard {
                 }
             }
             Effect::Answer(number, outcome) => {
-                match self.requests.wake(number) {
-                    Some(task) if !self.site.may_forward() => {
-                        global.broker.notifier(&mut self.site.store).report_served(task, &outcome);
-                    }
-                    Some(_) => {}
-                    None => self.notify_progress(),
+                if !self.requests.wake(number) {
+                    self.notify_progress();
                 }
                 self.requests.add_answer(number, outcome);
             }

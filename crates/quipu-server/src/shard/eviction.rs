@@ -174,7 +174,8 @@ impl Shard {
         while begin.elapsed() < TIME_SLICE && !self.holds_eviction(global) {
             for _ in 0..KEYS_PER_CHECK {
                 let Some(name) = self.site.store.evict() else { return Room::Full };
-                global.broker.notifier(&mut self.site.store).notify('e', "evicted", &name);
+                self.site.store.raise('e', "evicted", &name);
+                self.publish_events(global);
                 self.free_lazily();
                 if !self.is_over(global) {
                     return Room::Enough;

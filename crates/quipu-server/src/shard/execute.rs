@@ -1,6 +1,6 @@
 //! Running a command of the store, with the notifications that follow from it.
 
-use quipu_site::{Refusal, Site};
+use quipu_site::Refusal;
 use quipu_store::{CommandSpec, Database, Output};
 
 use super::Shard;
@@ -18,39 +18,29 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn run(
         &mut self,
-        global: &mut Global,
+        global: &Global,
         database: Database,
         command: &CommandSpec,
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        if !(command.writes && global.broker.events().is_on()) {
-            return quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
-        }
-        self.with_events(global, database, command, args, |site| {
-            quipu_store::run(&mut site.store, database, command, &args[1..], out);
-        });
+        quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
+        self.publish_events(global);
     }
 
-    /// Runs `act`, which executes a command, and publishes the command's keyspace events if they are enabled.
-    pub(crate) fn with_events<T>(
-        &mut self,
-        global: &mut Global,
-        database: Database,
-        command: &CommandSpec,
-        args: &[&[u8]],
-        act: impl FnOnce(&mut Site) -> T,
-    ) -> T {
-        let before = (command.writes && global.broker.events().is_on()).then(|| {
-            // The command can replace a key that has just expired.
-            self.report_expired(global);
-            global.broker.notifier(&mut self.site.store).observe(database, command, args)
-        });
-        let result = act(&mut self.site);
-        if let Some(before) = before {
-            global.broker.notifier(&mut self.site.store).report(before);
+    /// Publishes the keyspace events that the store has raised or received.
+    #[inline]
+    pub(crate) fn publish_events(&mut self, global: &Global) {
+        if self.site.store.events.has_any() {
+            self.publish_raised(global);
         }
-        result
+    }
+
+    #[cold]
+    fn publish_raised(&mut self, global: &Global) {
+        for event in self.site.store.events.take() {
+            global.broker.events().publish(&event, global.broker.channels());
+        }
     }
 
     /// Notes the keys that a client reads with a command, if it uses tracking.
@@ -85,13 +75,14 @@ impl Shard {
             // The clock was set back, and expired keys have appeared again.
             store.tracking.note_all();
         }
-        if global.broker.events().includes('x') || global.tracking.is_on() {
+        if global.tracking.is_on() {
             for name in store.keys.expired(since, now) {
                 store.tracking.note(&name);
-                global.broker.notifier(store).notify('x', "expired", &name);
             }
             self.invalidate(global, None);
         }
+        quipu_store::raise_expired(&mut self.site.store);
+        self.publish_events(global);
     }
 
     /// Serves the clients that wait for elements which the last command has added.

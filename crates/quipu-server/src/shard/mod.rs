@@ -69,7 +69,7 @@ pub(crate) struct Shard {
     nats: Weak<NatsSession>,
     /// Published messages for read replicas.
     read_replicas: Rc<Feed>,
-    /// All keys that expired up to this time were reported.
+    /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     /// True once the site had everything in the shared log. Before that, clients could find an older state.
     is_current: bool,

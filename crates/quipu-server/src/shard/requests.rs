@@ -53,11 +53,9 @@ impl WaitingClients {
         self.blocked.insert(number, (Rc::clone(client), task));
     }
 
-    /// Wakes the client of a request, and returns its task if it waits for an element.
-    pub(super) fn wake(&self, number: u64) -> Option<&Task> {
-        let (client, task) = self.blocked.get(&number)?;
-        client.wake();
-        Some(task)
+    /// Wakes the client of a request. Returns false unless it waits for an element.
+    pub(super) fn wake(&self, number: u64) -> bool {
+        self.blocked.get(&number).inspect(|(client, _)| client.wake()).is_some()
     }
 
     /// Forgets a request. Returns its outcome, if it has one.

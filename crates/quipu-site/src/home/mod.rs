@@ -282,7 +282,7 @@ impl Homes {
 
     /// Executes a task and replies, unless its client has to wait for an element.
     fn run_or_block(&mut self, to: ReplyTo, task: Task, peers: &Peers, cx: &mut Cx<'_>) {
-        let reply = self.run(&task, peers, cx);
+        let reply = self.run_for(to, &task, peers, cx);
         if task.waits().is_some() && is_null(&reply) {
             self.blocked.add(to, task, &mut self.escrow, cx.store);
         } else {
@@ -298,6 +298,15 @@ impl Homes {
         }
         cx.store.answer(incarnation, number, before, &reply);
         self.inboxes.entry(incarnation.node).or_default().note_result(&reply);
+    }
+
+    /// Executes a task. Its keyspace events also go to the site that has asked.
+    fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
+        let client = Some(to.incarnation.node).filter(|site| *site != cx.name());
+        cx.store.events.set_client(client);
+        let reply = self.run(task, peers, cx);
+        cx.store.events.set_client(None);
+        reply
     }
 
     fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
@@ -405,7 +414,7 @@ impl Homes {
             let request = ReceivedRequest { version: Arc::default(), known: 0, to, task };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
-        let reply = lost.map_or_else(|| self.run(&task, peers, cx), error);
+        let reply = lost.map_or_else(|| self.run_for(to, &task, peers, cx), error);
         self.reply(to, reply, cx);
     }
 

@@ -126,12 +126,15 @@ impl Replica {
         self.holdback.take_withheld()
     }
 
-    /// Writes this site's address into the list of members, unless it is already there or the site may not
-    /// write yet. Others may have forgotten the site while it was away.
+    /// Writes this site's address and event filter into the reserved key, unless they are there or the site
+    /// may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
         let may_write = !(self.is_loading() || self.only_reads || self.clock.is_unverified());
         if may_write && !members::has_address(store, &self.settings.address) {
             members::set_address(store, &self.settings.address);
+        }
+        if may_write {
+            store.declare_event_filter();
         }
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, Mode};
+use quipu_store::{CommandSpec, Database, EventFilter, Mode};
 
 use super::Site;
 use crate::home::executor::{self, Guard, TaskScope};
@@ -130,6 +130,12 @@ impl Site {
     /// Sets what users may do. `None` allows everything.
     pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
         self.homes.executor.guard = guard;
+    }
+
+    /// Sets the keyspace events that the store raises for the host, and asks the other sites for theirs.
+    pub fn set_event_filter(&mut self, filter: EventFilter) {
+        self.store.events.set_filter(filter);
+        self.replica.register(&mut self.store);
     }
 
     /// Lowers the limit of the reply to a request that runs here, in bytes.

@@ -3,24 +3,11 @@
 use super::flag;
 use super::key_spec::EXPOSES;
 use super::spec::{Blocking, CommandSpec};
-use crate::protocol::{Args, Replies, Reply, is, milliseconds, play, seconds};
+use crate::protocol::{Args, is, milliseconds, seconds};
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands::reading::ReadOptions;
 
 impl CommandSpec {
-    /// Returns the keys that a blocked call changed with this recorded reply, each with its event number.
-    pub fn served_keys(&self, call: &[&[u8]], reply: &[u8]) -> Vec<(usize, Vec<u8>)> {
-        let mut replies = Replies::default();
-        play(reply, &mut replies);
-        match replies.take().last() {
-            Some(Reply::Array(parts)) if let Some(Reply::Bulk(key)) = parts.first() => vec![(0, key.clone())],
-            Some(Reply::Bulk(_)) if self.moves_element() => {
-                vec![(1, call[2].to_vec()), (0, call[1].to_vec())]
-            }
-            _ => Vec::new(),
-        }
-    }
-
     /// Returns true if some calls of the command wait.
     #[inline]
     pub const fn can_wait(&self) -> bool {

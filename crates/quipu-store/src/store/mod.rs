@@ -10,7 +10,7 @@
 //! - `outbox.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
-//! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn.
+//! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
@@ -18,6 +18,7 @@
 //! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`, `protocol`, `types`.
 
 mod answers;
+mod events;
 mod eviction;
 mod expiry;
 mod fences;
@@ -51,6 +52,8 @@ use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
+pub(crate) use events::EXPIRED;
+pub use events::{EventFilter, KeyEvent, KeyEvents};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};
 use expiry::ExpirySweep;
 pub use flush::Recent;
@@ -101,6 +104,8 @@ pub struct Store {
     pub watches: Watches,
     /// The keys that clients cache.
     pub tracking: ReadTracker,
+    /// The keyspace events for subscribers.
+    pub events: KeyEvents,
     /// The sites that decide for all.
     pub homes: HomeMap,
     /// The results of requests to homes.
@@ -174,6 +179,7 @@ impl Store {
             eviction: EvictionPool::default(),
             watches: Watches::default(),
             tracking: ReadTracker::default(),
+            events: KeyEvents::default(),
             homes: HomeMap::default(),
             answers: Answers::default(),
             peers: PeerStatus::default(),
@@ -216,6 +222,7 @@ impl Store {
         self.watches.note_all();
         self.tracking = std::mem::take(&mut old.tracking);
         self.tracking.note_all();
+        self.events.take_place_of(&mut old.events);
         for (key, _) in self.missing() {
             self.supply(&key, patched(&old.keys, &old.history, &key));
         }
@@ -231,7 +238,8 @@ impl Store {
         self.is_range = true;
     }
 
-    pub(crate) const fn is_range(&self) -> bool {
+    /// Returns true if this is the store of one range.
+    pub const fn is_range(&self) -> bool {
         self.is_range
     }
 

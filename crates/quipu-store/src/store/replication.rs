@@ -6,14 +6,16 @@ use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::events::{FILTER_FIELD, Origin};
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
 use super::writes::TIMES;
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::TIMED;
+use crate::format::{EVENTS, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object};
+use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::{Change, Scalar, Target};
 
@@ -130,9 +132,10 @@ impl Store {
         self.tracking.note(key);
     }
 
-    /// Reads the libraries and the places of the databases again, after the reserved key has changed.
+    /// Reads the libraries, the event filters and the places of the databases again from the reserved key.
     pub(super) fn read_reserved(&mut self) {
         self.scripts.forget_libraries();
+        self.read_event_filters();
         let places = self.reserved_field(Databases::FIELD);
         let new = places.and_then(|value| Databases::parse(&value)).unwrap_or_default();
         let old = std::mem::replace(&mut self.databases, new);
@@ -146,6 +149,56 @@ impl Store {
         });
         self.watches.note_swap();
         self.tracking.note_all();
+    }
+}
+
+/// Keyspace events.
+impl Store {
+    /// Raises an event on a stored name, for this site and for the others that need it.
+    pub fn raise(&mut self, class: char, name: &'static str, key: &[u8]) {
+        if self.events.includes(class) {
+            self.events.push(name.into(), self.database_of(key));
+        }
+        let client = self.events.client();
+        if self.format >= EVENTS && self.events.is_needed_elsewhere(self.origin(class, client, key)) {
+            let client = client.as_ref().map(NodeName::as_str);
+            self.append(&Change::Event { key: Bytes::new(key), class, name, client });
+        }
+    }
+
+    /// Tells the other sites which events this one needs, unless they know it or cannot send any.
+    pub fn declare_event_filter(&mut self) {
+        let field = [FILTER_FIELD, self.id().node.as_str().as_bytes()].concat();
+        match self.events.declaration().filter(|_| self.format >= EVENTS) {
+            Some(filter) if self.reserved_field(&field).as_deref() == Some(filter.as_bytes()) => {}
+            Some(filter) => self.write_reserved(&field, filter.as_bytes()),
+            None => self.remove_reserved(&field),
+        }
+    }
+
+    fn read_event_filters(&mut self) {
+        let of_other_member = |(field, filter): (Vec<u8>, Vec<u8>)| {
+            let name = &field[FILTER_FIELD.len()..];
+            let site = NodeName::new(str::from_utf8(name).ok()?);
+            (site != self.id().node && self.reserved_field(name).is_some()).then_some((site, filter))
+        };
+        let filters: Vec<_> =
+            self.reserved_fields(FILTER_FIELD).into_iter().filter_map(of_other_member).collect();
+        self.events.read_filters(&filters);
+    }
+
+    /// Passes another site's event on to the host, if this site needs it. Returns false for other changes.
+    #[inline]
+    fn receive_event(&mut self, change: &Change<'_>) -> bool {
+        let Change::Event { key, class, name, client } = *change else { return false };
+        if self.events.takes_remote(self.id().node, self.origin(class, client.map(NodeName::new), key)) {
+            self.events.push(name.to_owned().into(), self.database_of(key));
+        }
+        true
+    }
+
+    fn origin(&self, class: char, client: Option<NodeName>, key: &[u8]) -> Origin {
+        Origin { class, client, is_strong: self.homes.mode_of(key) == Mode::Strong }
     }
 }
 
@@ -217,7 +270,9 @@ impl Store {
         let Parsed { header, changes, mut increments } = frame;
         let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
         for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
-            let is_done = is_again && change.key() == RESERVED || self.note_decision(change, header.version);
+            let is_done = is_again && change.key() == RESERVED
+                || self.note_decision(change, header.version)
+                || self.receive_event(change);
             if *change == Change::Flush {
                 self.flush_seen(incarnation, number, seen);
             } else if !is_done {

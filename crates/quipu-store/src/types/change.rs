@@ -116,6 +116,9 @@ pub(crate) enum Change<'a> {
     Series { incarnation: ReplicaId, from: u64, token: u64 },
     /// Chooses the consistency mode of the keys with a prefix. Since format 6.
     Mode { prefix: &'a Bytes, choice: ModeChoice },
+    /// A keyspace event of the author, for subscribers at other sites. It changes nothing. `client` is the
+    /// site that has forwarded the command. Since format 6.
+    Event { key: &'a Bytes, class: char, name: &'a str, client: Option<&'a str> },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -215,7 +218,7 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Series { .. } | Self::Mode { .. }) {
+        if matches!(self, Self::Series { .. } | Self::Mode { .. } | Self::Event { .. }) {
             6
         } else if matches!(
             self,
@@ -297,7 +300,11 @@ impl Change<'_> {
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
-            Self::Home { .. } | Self::Result { .. } | Self::Series { .. } | Self::Mode { .. } => RESERVED,
+            Self::Home { .. }
+            | Self::Result { .. }
+            | Self::Series { .. }
+            | Self::Mode { .. }
+            | Self::Event { .. } => RESERVED,
         }
     }
 }

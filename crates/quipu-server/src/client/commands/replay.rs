@@ -121,7 +121,9 @@ fn run_call(
     if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {
         shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
     }
-    Ok(shard.with_events(global, database, command, &args, |site| call.run(&mut site.store, database))?)
+    let result = call.run(&mut shard.site.store, database);
+    shard.publish_events(global);
+    Ok(result?)
 }
 
 fn add_replayer(server: &mut Server, session: &Session) {

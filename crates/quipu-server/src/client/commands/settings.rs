@@ -128,7 +128,13 @@ const SETTINGS: &[Setting] = &[
         number(value, 1).map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(store.eviction.policy().0, samples)))
     }),
     setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
-        server.global.broker.enable_events(value).then_some(()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+        let is_valid = server.global.broker.events_mut().set(value);
+        is_valid.then(|| server.apply_event_filter()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    }),
+    setting("notify-remote-writes", |server| if server.global.broker.events().has_remote_writes() { "yes" } else { "no" }.to_owned(), |server, value| {
+        server.global.broker.events_mut().set_remote_writes(switch(value).ok_or(SWITCH)?);
+        server.apply_event_filter();
+        Ok(())
     }),
     fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
     setting("protected-mode", |_| "yes".to_owned(), |_, value| {

@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use quipu_site::{Outcome, Place, SEVERAL};
-use quipu_store::{Database, Output, play};
+use quipu_store::{Output, play};
 
 use super::forward::to_owned;
 use super::{HomeRequest, Session};
@@ -18,12 +18,7 @@ use crate::shard::Shard;
 
 impl Session {
     /// Executes a command that can block, or lets the client wait until its home has an element for it.
-    pub(super) fn run_blocking(
-        &mut self,
-        server: &mut Server,
-        database: Database,
-        call: Routed<'_>,
-    ) -> Result<()> {
+    pub(super) fn run_blocking(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
         let Routed { range, command, args } = call;
         let millis = command.timeout(&args[1..])?;
         if self.place(server.shard(range)?, command, args) == Place::Several {
@@ -35,7 +30,9 @@ impl Session {
         if command.units(&args[1..]).is_none() {
             command.sources(&args[1..]).for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
         }
-        match shard.with_events(global, database, command, args, |site| site.wait(task.clone(), now())) {
+        let result = shard.site.wait(task.clone(), now());
+        shard.publish_events(global);
+        match result {
             Ok(reply) => {
                 play(&reply, &mut self.out);
                 if self.out.is_full() {

@@ -155,7 +155,7 @@ impl Session {
         let database = shard.site.store.database(self.database)?;
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
-            return self.run_blocking(server, database, call);
+            return self.run_blocking(server, call);
         }
         if shard.site.may_forward()
             && let Some(place) = self.remote_place(shard, command, args)

@@ -1,0 +1,163 @@
+//! Keyspace events on their way to the host, and the events that each site needs.
+//!
+//! Only the site that runs a command knows its events. It writes those that another site needs into its
+//! frames. They then arrive exactly once and together with the write, by every route that frames take. Each
+//! site declares its [`EventFilter`] in the reserved key, so nothing is written that no site needs.
+
+use std::borrow::Cow;
+
+use quipu_crdt::NodeName;
+
+/// The prefix of the reserved key's fields that hold the filters. The site's name follows.
+pub(super) const FILTER_FIELD: &[u8] = b"\0events ";
+
+/// The class of `expired`, which every site raises for itself.
+pub(crate) const EXPIRED: char = 'x';
+
+/// The character in a declared filter that stands for [`EventFilter::has_remote_writes`].
+const REMOTE_WRITES: char = '*';
+
+/// The keyspace events that a site publishes to its subscribers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EventFilter {
+    /// The letters of the classes, as in `notify-keyspace-events`.
+    pub classes: String,
+    /// True if the writes of other sites' clients are included.
+    pub has_remote_writes: bool,
+}
+
+impl EventFilter {
+    fn parse(declared: &[u8]) -> Self {
+        let text = String::from_utf8_lossy(declared);
+        Self { classes: text.replace(REMOTE_WRITES, ""), has_remote_writes: text.contains(REMOTE_WRITES) }
+    }
+
+    /// Returns true if `site`, which has this filter, needs an event that another site has raised.
+    fn takes_remote(&self, site: NodeName, origin: Origin) -> bool {
+        self.classes.contains(origin.class)
+            && (self.has_remote_writes || origin.is_strong || origin.client == Some(site))
+    }
+}
+
+/// The properties of an event that decide which sites publish it.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) class: char,
+    /// The site of the client, if it has forwarded the command.
+    pub(super) client: Option<NodeName>,
+    /// True if the key is in the mode `strong`.
+    pub(super) is_strong: bool,
+}
+
+/// A keyspace event for the subscribers of this site.
+#[derive(Debug, PartialEq, Eq)]
+pub struct KeyEvent {
+    /// The name of the event, such as `lpush`.
+    pub name: Cow<'static, str>,
+    /// The number of the key's database.
+    pub database: usize,
+    /// The key.
+    pub key: Vec<u8>,
+}
+
+/// The keyspace events of one store.
+#[derive(Default)]
+pub struct KeyEvents {
+    filter: EventFilter,
+    /// The filters that other members have declared.
+    others: Vec<(NodeName, EventFilter)>,
+    /// True if some site has a filter.
+    is_on: bool,
+    /// The site that has forwarded the running command.
+    client: Option<NodeName>,
+    /// The events that the host has not taken yet. It takes them after each command and each frame.
+    raised: Vec<KeyEvent>,
+    /// All keys that expired up to this time were reported.
+    expired_until: u64,
+}
+
+impl KeyEvents {
+    /// Sets the events that the host [takes](Self::take).
+    pub fn set_filter(&mut self, filter: EventFilter) {
+        self.filter = filter;
+        self.update();
+    }
+
+    /// Sets the site whose client has forwarded the next commands, or `None` for this site's own clients.
+    pub const fn set_client(&mut self, site: Option<NodeName>) {
+        self.client = site;
+    }
+
+    /// Takes the events since the last call, in order.
+    pub fn take(&mut self) -> Vec<KeyEvent> {
+        std::mem::take(&mut self.raised)
+    }
+
+    /// Returns true if there is an event to [take](Self::take).
+    #[inline]
+    pub const fn has_any(&self) -> bool {
+        !self.raised.is_empty()
+    }
+
+    #[inline]
+    pub(crate) const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    pub(crate) fn includes(&self, class: char) -> bool {
+        self.filter.classes.contains(class)
+    }
+
+    /// Notes that expired keys are reported up to `now`. Returns the previous such time.
+    pub(crate) const fn advance_expired(&mut self, now: u64) -> u64 {
+        std::mem::replace(&mut self.expired_until, now)
+    }
+
+    pub(super) fn push(&mut self, name: Cow<'static, str>, (database, key): (usize, &[u8])) {
+        self.raised.push(KeyEvent { name, database, key: key.to_vec() });
+    }
+
+    /// Reads the filters of the other members, each after its name.
+    pub(super) fn read_filters(&mut self, declared: &[(NodeName, Vec<u8>)]) {
+        self.others = declared.iter().map(|(site, filter)| (*site, EventFilter::parse(filter))).collect();
+        self.update();
+    }
+
+    /// Keeps the filter and the events of a store that this one replaces.
+    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+        self.raised = old.take();
+        self.expired_until = old.expired_until;
+        self.set_filter(std::mem::take(&mut old.filter));
+    }
+
+    /// Returns the value of this site's field, unless it needs no events from other sites.
+    pub(super) fn declaration(&self) -> Option<String> {
+        let mut text = self.filter.classes.replace(EXPIRED, "");
+        let is_needed = !text.is_empty();
+        text.extend(self.filter.has_remote_writes.then_some(REMOTE_WRITES));
+        is_needed.then_some(text)
+    }
+
+    pub(super) const fn client(&self) -> Option<NodeName> {
+        self.client
+    }
+
+    /// Returns true if an event of this site belongs into its frames.
+    ///
+    /// Read replicas cannot declare a filter. The site's own one stands in for them.
+    pub(super) fn is_needed_elsewhere(&self, origin: Origin) -> bool {
+        let is_for_replicas = self.filter.has_remote_writes && self.includes(origin.class);
+        origin.class != EXPIRED
+            && (is_for_replicas
+                || self.others.iter().any(|(site, filter)| filter.takes_remote(*site, origin)))
+    }
+
+    /// Returns true if this site, `me`, publishes an event in another site's frame.
+    pub(super) fn takes_remote(&self, me: NodeName, origin: Origin) -> bool {
+        self.filter.takes_remote(me, origin)
+    }
+
+    const fn update(&mut self) {
+        self.is_on = !self.filter.classes.is_empty() || !self.others.is_empty();
+    }
+}
