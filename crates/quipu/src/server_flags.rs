@@ -20,7 +20,7 @@ pub(crate) struct ServerFlags {
     /// The keys of the test begin with `quipu-test:WORKLOAD:NUMBER`, and are not deleted afterwards.
     #[arg(long, value_name = "SERVER", value_delimiter = ',', conflicts_with = "bin")]
     redis: Vec<Address>,
-    /// Start servers with this shell command, once per node, and test them; allows --nemesis
+    /// Start servers with this shell command, once per node, and test them; allows --nemesis and --latency
     ///
     /// Environment variables tell each server its settings: `$QUIPU_PORT`, `$QUIPU_DATA` (its own directory),
     /// `$QUIPU_SITE` (n0, n1, ...) and `$QUIPU_PEER` (HOST:PORT of each site started before, separated by commas; unset
@@ -51,10 +51,8 @@ impl ServerFlags {
         if !serves(options.workload) {
             return refuse(format!("--workload: Redis has no commands for {}", options.workload));
         }
-        if options.latency > 0 || options.loss > 0.0 || options.duplicate > 0.0 {
-            return refuse(
-                "--latency, --loss and --duplicate do not work with servers, which use TCP".into(),
-            );
+        if options.loss > 0.0 || options.duplicate > 0.0 {
+            return refuse("--loss and --duplicate do not work with servers, which use TCP".into());
         }
         let supported = [NemesisKind::Partition, NemesisKind::Kill, NemesisKind::Pause];
         if options.nemesis.iter().any(|kind| !supported.contains(kind)) {
@@ -67,6 +65,12 @@ impl ServerFlags {
             if !options.nemesis.is_empty() {
                 return refuse(
                     "--nemesis requires --start: the test controls only servers that it starts".into(),
+                );
+            }
+            if options.latency > 0 {
+                return refuse(
+                    "--latency requires --start: the test delays only the links of servers that it starts"
+                        .into(),
                 );
             }
             if usize::from(options.node_count) != self.redis.len() {
@@ -100,7 +104,7 @@ impl ServerFlags {
             }
             None => ServerConfig::Running(self.redis.clone()),
         };
-        let mut world = ServerWorld::start(config, options.workload).map_err(|error| match error {
+        let mut world = ServerWorld::start(config, options).map_err(|error| match error {
             ServerError::NotReady { .. } => Exit::crash(error),
             _ => Exit::usage(error),
         })?;

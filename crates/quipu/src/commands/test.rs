@@ -72,6 +72,7 @@ Examples:
   quipu test -w g-counter --redis 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
   quipu test -w g-counter --start 'quipu serve --fsync always' --rate 100 --nemesis kill,pause,partition
   quipu test -w queue --start 'quipu serve' --node-count 2 --rate 100 --nemesis kill --delivery at-least-once
+  quipu test -w lin-kv --start 'quipu serve --consistency strong' --rate 100 --latency 40 --nemesis kill
   quipu test -w lock --redis 127.0.0.1:7001,127.0.0.1:7002 --rate 50
   quipu test -w or-set --start 'redis-server --port $QUIPU_PORT --dir $QUIPU_DATA' --node-count 1
 

@@ -65,6 +65,38 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     }
 }
 
+/// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
+fn test_order(command: &str) -> [Ended; 2] {
+    // With this seed, the home is available for about half of the time.
+    let load = "--rate 60 --concurrency 2n --time-limit 6 --quiet-time 0 --seed 8 --out run --json";
+    let faults = "--latency 20 --nemesis partition,kill,pause --nemesis-interval 2";
+    let test = |workload| {
+        let (words, folder) = (format!("test -w {workload} {load} {faults} --start"), Folder::new());
+        let words: Vec<_> = words.split_whitespace().chain([command]).collect();
+        crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0)
+    };
+    std::thread::scope(|scope| {
+        let tests = ["lin-kv", "txn-list-append"].map(|workload| scope.spawn(move || test(workload)));
+        tests.map(|test| test.join().unwrap())
+    })
+}
+
+#[test]
+fn three_sites_in_strong_mode_are_linearizable() {
+    for ended in test_order("quipu serve --consistency strong") {
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        assert!(ended.json()["stats"]["ok-count"].as_u64() >= Some(30), "{ended:?}");
+    }
+}
+
+#[test]
+fn three_sites_in_the_default_mode_are_not_linearizable() {
+    for ended in test_order("quipu serve") {
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        assert_eq!(ended.json()["workload"]["valid?"], false, "{ended:?}");
+    }
+}
+
 #[test]
 fn a_server_that_forgets_acknowledged_changes_is_found_out() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";

@@ -51,6 +51,7 @@ fn options_that_cannot_work_are_refused() {
         ("test -w queue", "give `quipu test` --redis or --start"),
         ("test -w lock --bin true", "give `quipu test` --redis or --start"),
         ("test --redis 127.0.0.1:1 --nemesis kill", "--nemesis requires --start"),
+        ("test --redis 127.0.0.1:1 --latency 10", "--latency requires --start"),
         ("test --start true -w text", "Redis has no commands for text"),
         ("test --start true --loss 0.1", "do not work with servers"),
         ("test --start true --nemesis store-partition", "servers support partition, kill and pause"),

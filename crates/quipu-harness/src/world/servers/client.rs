@@ -3,21 +3,21 @@
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
-use quipu_maelstrom::ReplyShape;
 use quipu_node::{ErrorKind, Reply};
-use redis::{Cmd, Connection, RedisResult, Value};
+use redis::{Connection, RedisResult, Value};
 
 use super::address::Address;
-use super::commands::{failure, reply};
+use super::answers::{failure, reply};
+use super::commands::Translation;
+use super::registers::Interruption;
 use crate::history::CLIENT_TIMEOUT;
 use crate::world::Arrival;
 
-/// Commands to send one after the other, and the number of the last one's answer.
+/// The commands of a request, and the number of its reply.
 #[derive(Debug)]
 pub(super) struct Question {
     pub(super) msg_id: i64,
-    pub(super) commands: Vec<Cmd>,
-    pub(super) shape: ReplyShape,
+    pub(super) translation: Translation,
 }
 
 /// A client of one server. After it is dropped, its thread answers the last question and ends.
@@ -49,8 +49,8 @@ impl Client {
 
 fn serve(client: u32, node: u16, address: &Address, asked: &Receiver<Question>, answers: &Sender<Arrival>) {
     let mut connection = None;
-    while let Ok(Question { msg_id, commands, shape }) = asked.recv() {
-        let reply = ask(address, &mut connection, &commands, shape);
+    while let Ok(Question { msg_id, translation }) = asked.recv() {
+        let reply = ask(address, &mut connection, &translation);
         if answers.send(Arrival { client, node, msg_id, reply }).is_err() {
             return;
         }
@@ -60,8 +60,7 @@ fn serve(client: u32, node: u16, address: &Address, asked: &Receiver<Question>, 
 fn ask(
     address: &Address,
     connection: &mut Option<Connection>,
-    commands: &[Cmd],
-    shape: ReplyShape,
+    translation: &Translation,
 ) -> Result<Reply, String> {
     let open = match connection {
         Some(open) => open,
@@ -71,15 +70,26 @@ fn ask(
             Err(error) => return Ok(Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string())),
         },
     };
-    match commands.iter().try_fold(Value::Nil, |_, command| command.query(open)) {
-        Ok(answer) => reply(shape, answer),
-        Err(error) => {
-            if error.code().is_none() || commands.len() > 1 {
-                // The answer may still arrive, or a transaction is open. A new connection keeps it apart from later ones.
-                *connection = None;
+    match translation {
+        Translation::Commands(commands, shape) => {
+            match commands.iter().try_fold(Value::Nil, |_, command| command.query(open)) {
+                Ok(answer) => reply(*shape, answer),
+                Err(error) => {
+                    if error.code().is_none() || commands.len() > 1 {
+                        // The answer may still arrive, or a transaction is open. A new connection keeps it apart from later ones.
+                        *connection = None;
+                    }
+                    Ok(failure(&error))
+                }
             }
-            Ok(failure(&error))
         }
+        Translation::OnKeys(operation) => operation.run(open).or_else(|interruption| {
+            *connection = None;
+            match interruption {
+                Interruption::Failed(error) => Ok(error),
+                Interruption::Malformed(problem) => Err(format!("an answer of the wrong form: {problem}")),
+            }
+        }),
     }
 }
 

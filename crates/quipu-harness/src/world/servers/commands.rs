@@ -1,16 +1,42 @@
-//! Translates requests into Redis commands, and answers into replies.
+//! Translates requests into Redis commands.
 //!
 //! The keys of a run begin with a name of its own, so that several runs can share servers.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use quipu_maelstrom::ReplyShape;
-use quipu_node::{Answer as Found, ErrorKind, Reply, Request, Value};
-use redis::{Cmd, FromRedisValue, RedisError, Value as Answer, cmd};
+use quipu_node::{Request, Value};
+use redis::{Cmd, cmd};
 
+use super::registers::{KeyOperation, SWAP};
 use crate::history::Workload;
-use crate::maps::inserted;
+
+/// The commands of one request.
+#[derive(Debug)]
+pub(super) enum Translation {
+    /// Commands to send one after the other. The last answer counts, and has this shape.
+    Commands(Vec<Cmd>, ReplyShape),
+    /// An operation whose commands or reply depend on several answers.
+    OnKeys(KeyOperation),
+}
+
+impl Translation {
+    /// Translates a request, which its client has given this `number`. Returns `None` if Redis cannot express it.
+    pub(super) fn new(
+        request: &Request,
+        number: i64,
+        shape: ReplyShape,
+        key: &str,
+        fence: &Cmd,
+    ) -> Option<Self> {
+        match request {
+            Request::Kv(request) => KeyOperation::on_register(request, key, number).map(Self::OnKeys),
+            Request::Transact(operations) => {
+                let has_lists = matches!(shape, ReplyShape::TransactLists);
+                Some(Self::OnKeys(KeyOperation::transaction(operations, key, has_lists)))
+            }
+            _ => command(request, shape, key, fence).map(|commands| Self::Commands(commands, shape)),
+        }
+    }
+}
 
 /// True if Redis commands can express the workload.
 pub fn serves(workload: Workload) -> bool {
@@ -46,13 +72,26 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
             &["LREM", KEY, "1", "1"],
         ],
         Workload::Lock => &[&["SET", KEY, "1", "NX", "PX", "1000"], &["EVAL", RELEASE, "1", KEY, "1"]],
+        Workload::LinKv => &[
+            &["SET", KEY, "1"],
+            &["EVAL", SWAP, "1", KEY, "1", "2"],
+            &["WATCH", KEY],
+            &["GET", KEY],
+            &["UNWATCH"],
+            &["MULTI"],
+            &["EXEC"],
+        ],
+        Workload::TxnListAppend => {
+            &[&["RPUSH", KEY, "1"], &["LRANGE", KEY, "0", "-1"], &["MULTI"], &["EXEC"]]
+        }
+        Workload::TxnRwRegister => &[&["SET", KEY, "1"], &["GET", KEY], &["MULTI"], &["EXEC"]],
         _ => &[],
     }
 }
 
 /// Returns the commands for a request, whose last answer counts. `shape` selects the command of a read. `fence` is the
 /// command that numbers the holders of a lock.
-pub(super) fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
+fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
     let on_key = |name: &str| cmd(name).arg(key).take();
     let one = match request {
         Request::Echo(payload) => cmd("ECHO").arg(payload.to_string()).take(),
@@ -104,72 +143,6 @@ pub(super) fn fences(key: &str) -> [Cmd; 2] {
     [cmd("QUIPU.FENCE").arg(key).take(), cmd("INCR").arg(format!("{key}:holders")).take()]
 }
 
-/// Translates the answer to a command. Acknowledgements do not name the changes that were made and removed.
-pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> {
-    let read = match shape {
-        ReplyShape::Echo => from(answer).map(|text: String| Reply::Echo(Value::text(text))),
-        ReplyShape::Generate => from(answer).map(|id: i64| Reply::Id(id.into())),
-        ReplyShape::Topology => Ok(Reply::TopologyOk),
-        ReplyShape::Broadcast => from(answer).map(|_: i64| Reply::BroadcastOk),
-        ReplyShape::Add | ReplyShape::Changed(_) => from(answer).map(|_: i64| Reply::AddOk),
-        ReplyShape::ReadCounter => {
-            from(answer).map(|value: Option<i64>| Reply::Counter(value.unwrap_or_default().into()))
-        }
-        ReplyShape::ReadElements => from(answer).map(|all| Reply::Elements(elements(all))),
-        ReplyShape::ReadMessages => from(answer).map(|all| Reply::Messages(elements(all))),
-        // A product with quantity 0 is not in the cart.
-        ReplyShape::ReadLines => from(answer).map(|lines: BTreeMap<String, u64>| {
-            let lines = lines.into_iter().filter(|(_, quantity)| *quantity > 0);
-            Reply::Lines(Arc::new(inserted(lines.map(|(product, quantity)| (product.into(), quantity)))))
-        }),
-        ReplyShape::ReadKey => value(answer).map(|value| Reply::Kv(Found::Value(value))),
-        other => Err(format!("no command is answered with {other:?}")),
-    };
-    read.map_err(|problem| format!("an answer of the wrong form: {problem}"))
-}
-
-/// Translates an answer that may be null: a number, a text, or the parts of one. `BRPOP` returns the key before the job, and
-/// a transaction that takes a lock its answer before the number of the holder. Null as the first part means failure.
-fn value(answer: Answer) -> Result<Value, String> {
-    match answer {
-        Answer::Nil => Ok(Value::Null),
-        Answer::Array(parts) if parts.first() == Some(&Answer::Nil) => Ok(Value::Null),
-        Answer::Array(mut parts) => parts.pop().map_or(Ok(Value::Null), value),
-        answer => from(answer).map(element),
-    }
-}
-
-/// Error codes with which a server refuses a command before executing it. After any other error, the command may have
-/// been executed.
-const REFUSALS: [&str; 15] = [
-    "ASK",
-    "BUSY",
-    "CLUSTERDOWN",
-    "EXECABORT",
-    "LOADING",
-    "MASTERDOWN",
-    "MISCONF",
-    "MOVED",
-    "NOAUTH",
-    "NOPERM",
-    "NOREPLICAS",
-    "OOM",
-    "READONLY",
-    "TRYAGAIN",
-    "WRONGTYPE",
-];
-
-/// Translates an error. An error without a code does not come from the server: the connection broke, or the time was
-/// up.
-pub(super) fn failure(error: &RedisError) -> Reply {
-    let kind = match error.code() {
-        Some(code) if REFUSALS.contains(&code) => ErrorKind::TemporarilyUnavailable,
-        Some(_) => ErrorKind::Crash,
-        None => ErrorKind::Timeout,
-    };
-    Reply::error(kind, error.to_string())
-}
-
 /// All commands of a workload, for a trial on an unused key. The last one removes the key.
 pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
     let command = |words: &&[&str]| {
@@ -177,16 +150,4 @@ pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
         cmd(words[0]).arg(&words[1..]).take()
     };
     commands(workload).iter().map(command).chain([cmd("DEL").arg(key).take()]).collect()
-}
-
-fn from<T: FromRedisValue>(answer: Answer) -> Result<T, String> {
-    T::from_redis_value(answer).map_err(|error| error.to_string())
-}
-
-fn elements(all: Vec<String>) -> Arc<[Value]> {
-    all.into_iter().map(element).collect()
-}
-
-fn element(text: String) -> Value {
-    text.parse::<i64>().map_or_else(|_| Value::text(text), Value::from)
 }

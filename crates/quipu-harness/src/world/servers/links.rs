@@ -1,14 +1,24 @@
-//! Links between sites that can be cut: one proxy on loopback for each pair.
+//! Links between sites that can be cut and delayed: one proxy on loopback for each pair.
 //!
 //! A blocked direction behaves like a TCP connection without packets: the proxy holds bytes, new connections and closes,
 //! and delivers them after the link is healed. A closed link ends its connections and refuses new ones, so that sites notice
-//! at once. One thread copies each direction of a connection.
+//! at once. Two threads copy each direction of a connection: one reads, and one writes after the latency.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
+use std::time::Duration;
+
+use quipu_node::{Rng, Time};
+use quipu_sim::Latency;
+
+use crate::world::process::clock::Clock;
+
+/// Number of chunks of up to 64 KiB that one direction of a connection holds. The sender then has to wait.
+const CHUNKS_IN_TRANSIT: usize = 256;
 
 /// All links of a cluster. Dropping it closes every connection.
 #[derive(Debug, Default)]
@@ -17,10 +27,17 @@ pub(super) struct Links {
     ports: Vec<u16>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Cuts {
     state: Mutex<State>,
     changed: Condvar,
+    clock: Clock,
+}
+
+impl Default for Cuts {
+    fn default() -> Self {
+        Self { state: Mutex::default(), changed: Condvar::new(), clock: Clock::start() }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -29,7 +46,15 @@ struct State {
     blocked: BTreeSet<(u16, u16)>,
     /// Pairs of sites whose link is closed, in both orders.
     closed: BTreeSet<(u16, u16)>,
+    /// The one-way latency of all links, and the generator for its draws.
+    latency: Option<(Latency, Rng)>,
     is_over: bool,
+}
+
+/// The bytes of one read, and the time at which they arrive. An empty chunk is the end of the connection.
+struct Chunk {
+    due: Time,
+    bytes: Vec<u8>,
 }
 
 /// One direction of a link.
@@ -53,10 +78,15 @@ impl Links {
                     return;
                 }
                 let (Ok(connection), cuts) = (connection, Arc::clone(&cuts)) else { continue };
-                thread::spawn(move || carry(connection, port, out, &cuts));
+                thread::spawn(move || carry(&connection, port, out, &cuts));
             }
         });
         Ok(own)
+    }
+
+    /// Delays all bytes from now on, in each direction.
+    pub(super) fn set_latency(&self, latency: Latency, seed: u64) {
+        self.cuts.lock().latency = Some((latency, Rng::new(seed)));
     }
 
     /// Cuts the direction from `sender` to `receiver`.
@@ -102,27 +132,49 @@ impl Cuts {
         !state.is_over && !state.closed.contains(&(way.receiver, way.sender))
     }
 
+    fn draw_latency(&self) -> Duration {
+        self.lock().latency.as_mut().map_or(Duration::ZERO, |(latency, rng)| latency.draw(1, rng))
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Connects the client to the server on `port`, and copies bytes in both directions until both are closed.
-fn carry(client: TcpStream, port: u16, out: Way, cuts: &Arc<Cuts>) {
+fn carry(client: &TcpStream, port: u16, out: Way, cuts: &Cuts) {
     if !cuts.pass(out) {
         return;
     }
     // If the server does not accept, the client's connection is closed.
     let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return };
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
-    let (Ok(from_server), Ok(to_client)) = (server.try_clone(), client.try_clone()) else { return };
     let back = Way { sender: out.receiver, receiver: out.sender };
-    let cuts_back = Arc::clone(cuts);
-    thread::spawn(move || copy(from_server, to_client, back, &cuts_back));
-    copy(client, server, out, cuts);
+    thread::scope(|scope| {
+        scope.spawn(|| copy(&server, client, back, cuts));
+        copy(client, &server, out, cuts);
+    });
 }
 
-fn copy(mut from: TcpStream, mut to: TcpStream, way: Way, cuts: &Cuts) {
+/// Copies one direction of a connection. Each chunk of bytes is delayed, and none overtakes another.
+#[expect(clippy::disallowed_methods, reason = "this world runs in real time")]
+fn copy(from: &TcpStream, mut to: &TcpStream, way: Way, cuts: &Cuts) {
+    let (in_transit, arriving) = sync_channel(CHUNKS_IN_TRANSIT);
+    thread::scope(|scope| {
+        scope.spawn(move || receive(from, &in_transit, cuts));
+        for Chunk { due, bytes } in arriving {
+            thread::sleep(due.since(cuts.clock.now()));
+            if !cuts.pass(way) || bytes.is_empty() || to.write_all(&bytes).is_err() {
+                break;
+            }
+        }
+        // Passes the close on to the other side, and ends the receiving thread.
+        let _ = (from.shutdown(Shutdown::Read), to.shutdown(Shutdown::Write));
+    });
+}
+
+/// Reads a connection up to its end, and draws the latency of each chunk.
+fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, cuts: &Cuts) {
     let mut buffer = vec![0; 1 << 16];
     loop {
         let count = match from.read(&mut buffer) {
@@ -130,19 +182,49 @@ fn copy(mut from: TcpStream, mut to: TcpStream, way: Way, cuts: &Cuts) {
             Ok(count) => count,
             Err(_) => 0,
         };
-        if !cuts.pass(way) || count == 0 || to.write_all(&buffer[..count]).is_err() {
-            break;
+        let chunk = Chunk { due: cuts.clock.now() + cuts.draw_latency(), bytes: buffer[..count].to_vec() };
+        if in_transit.send(chunk).is_err() || count == 0 {
+            return;
         }
     }
-    // Passes the close on to the other side.
-    let _ = (from.shutdown(Shutdown::Read), to.shutdown(Shutdown::Write));
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use quipu_sim::Distribution;
 
     use super::*;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the pauses make separate chunks")]
+    fn latency_delays_both_directions_and_keeps_the_order() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let mut links = Links::default();
+        let port = links.add(1, 0, listener.local_addr().unwrap().port()).unwrap();
+        let mean = Duration::from_millis(30);
+        links.set_latency(Latency { mean, distribution: Distribution::Constant }, 1);
+        let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+        let (mut server, _) = listener.accept().unwrap();
+
+        let (clock, mut byte) = (Clock::start(), [0]);
+        let begin = clock.now();
+        client.write_all(b"a").unwrap();
+        server.read_exact(&mut byte).unwrap();
+        server.write_all(b"b").unwrap();
+        client.read_exact(&mut byte).unwrap();
+        assert!(clock.now().since(begin) >= 2 * mean);
+
+        links.set_latency(Latency { mean, distribution: Distribution::Uniform }, 1);
+        client.set_nodelay(true).unwrap();
+        for byte in 0..20 {
+            client.write_all(&[byte]).unwrap();
+            thread::sleep(Duration::from_millis(1));
+        }
+        drop(client);
+        let mut all = Vec::new();
+        server.read_to_end(&mut all).unwrap();
+        assert_eq!(all, (0..20).collect::<Vec<u8>>(), "the end arrives last");
+    }
 
     #[test]
     fn a_cut_holds_one_direction_until_it_is_healed() {

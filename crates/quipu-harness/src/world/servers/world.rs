@@ -14,16 +14,17 @@ use redis::Cmd;
 
 use super::address::Address;
 use super::client::{Client, Question};
-use super::commands::command;
+use super::commands::Translation;
 use super::probe::{ProbeError, fence, probe};
 use super::start::{Sites, Start};
-use crate::history::{LastWords, Mistake, MistakeKind, Workload};
+use crate::history::{LastWords, Mistake, MistakeKind, Options, Workload};
 use crate::maps::SlabMap;
 use crate::world::process::LaunchError;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
 use crate::world::process::clock::Clock;
 use crate::world::process::mistakes::{MistakeBook, quoted};
 use crate::world::process::place::Place;
+use crate::world::simulated::network_config;
 use crate::world::{Arrival, World};
 
 /// Time limit for a started server to answer.
@@ -113,7 +114,8 @@ pub struct ServerWorld {
 
 impl ServerWorld {
     /// Starts the servers, if they do not run yet, one after the other, and tries the workload's commands on each.
-    pub fn start(config: ServerConfig, workload: Workload) -> Result<Self, ServerError> {
+    pub fn start(config: ServerConfig, options: &Options) -> Result<Self, ServerError> {
+        let workload = options.workload;
         let mut rng = Rng::new(RandomState::new().hash_one("servers"));
         let key = format!("quipu-test:{workload}:{:08x}", rng.below(1 << 32));
         let (tell, answers) = channel();
@@ -123,6 +125,7 @@ impl ServerWorld {
             ServerConfig::Start(start, count) => {
                 let names = (0..count).map(|node| format!("n{node}")).collect();
                 let sites = Sites::new(start, names, None, &mut rng, tell_end)?;
+                sites.links.set_latency(network_config(options, Duration::ZERO).latency, options.seed);
                 (sites.ports.iter().map(|port| Address::local(*port)).collect(), Some(sites))
             }
         };
@@ -244,7 +247,7 @@ impl World for ServerWorld {
             // This cannot fail, because this world keeps the receiver.
             let _ = self.tell.send(Arrival { client, node, msg_id, reply });
         };
-        let Some(commands) = command(request, shape, &self.key, &self.fence) else {
+        let Some(translation) = Translation::new(request, msg_id, shape, &self.key, &self.fence) else {
             return refuse(ErrorKind::NotSupported, format!("no command does `{request}`"));
         };
         if !self.clients.contains_key(&client) {
@@ -254,7 +257,7 @@ impl World for ServerWorld {
                 Err(error) => return refuse(ErrorKind::TemporarilyUnavailable, error.to_string()),
             }
         }
-        self.clients[&client].ask(Question { msg_id, commands, shape });
+        self.clients[&client].ask(Question { msg_id, translation });
     }
 
     fn close_client(&mut self, client: u32) {
