@@ -51,3 +51,6 @@ pub(crate) const GENERATIONS: u8 = 6;
 
 /// The first format with consistency modes.
 pub const MODES: u8 = 6;
+
+/// The first format in which writes retain the expiry of their key.
+pub(crate) const RETAINED_EXPIRIES: u8 = 6;

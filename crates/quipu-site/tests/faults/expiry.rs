@@ -1,5 +1,5 @@
 //! The promises about expiry: what has expired everywhere stays away, what is written after an expiry is kept, and so is what
-//! a client has prolonged in time.
+//! a client has prolonged in time. A value that survives a removal keeps the expiry that its writer saw.
 //!
 //! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a counter.
 
@@ -41,7 +41,8 @@ impl World {
         let used = self.history.0.iter().filter(|one| one.key == name).filter_map(Operation::value);
         let value = used.max().map_or(0, |last| last + 1);
         let (now, shown) = (self.site(site).store.now(), self.shown_values(site, key));
-        let has_expiry = self.call(site, &format!("PTTL {name}")) != Reply::Integer(-1);
+        let until = self.shown_expiry(site, key);
+        let has_expiry = until.is_some();
         let (command, change) = match kind {
             0..9 if key >= 2 && value >= BITS => return,
             0..9 => match key {
@@ -58,7 +59,58 @@ impl World {
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site} at {now}: {command} -> {reply:?}, after {shown:?}"));
-        self.note(site, name, change, seen);
+        let retained = until.filter(|_| change == Change::Value(value));
+        self.note(site, name.clone(), change, seen.clone());
+        if let Some(until) = retained {
+            self.note(site, name, Change::Retain { value, until }, seen);
+            if self.rng.u8(..4) == 0 {
+                self.remove_elsewhere(site, key);
+            }
+        }
+    }
+
+    /// Removes a key at another site, which has not seen the latest write of `site`.
+    fn remove_elsewhere(&mut self, site: usize, key: usize) {
+        let mut others = self.open_sites();
+        others.retain(|other| *other != site && !self.places[*other].only_reads);
+        let Some(other) = self.rng.choice(others) else { return };
+        let seen = self.site(other).store.version();
+        if self.call(other, &format!("DEL x{key}")) == Reply::Integer(1) {
+            self.trace(|| format!("s{other}: DEL x{key}"));
+            self.note(other, format!("x{key}"), Change::Clear(None), seen);
+        }
+        self.commit(other);
+    }
+
+    /// Returns the expiry that a site shows, if there is one.
+    fn shown_expiry(&mut self, site: usize, key: usize) -> Option<u64> {
+        let Reply::Integer(until) = self.call(site, &format!("PEXPIRETIME x{key}")) else { return None };
+        u64::try_from(until).ok()
+    }
+
+    /// Checks that a site shows no value without an expiry whose writer saw one, unless a client has ended that.
+    fn check_retained(&mut self, site: usize, key: usize) -> Result<(), String> {
+        if self.shown_expiry(site, key).is_some() {
+            return Ok(());
+        }
+        let shown = self.shown_values(site, key);
+        let store = &self.site(site).store;
+        let (version, incarnation) = (store.version(), store.id());
+        let known = self.history.known(&format!("x{key}"), &version, incarnation);
+        for write in &known {
+            let Change::Retain { value, .. } = write.1.change else { continue };
+            let ends = |by: &(usize, &Operation)| match by.1.change {
+                // A clock that is behind can set an expiry that lies before the write.
+                Change::Prolong(until, _) => until == u64::MAX || until <= write.1.time,
+                // All increments of an incarnation are as old as the last one.
+                Change::Value(_) => key >= 2 && by.1.incarnation == write.1.incarnation,
+                _ => false,
+            };
+            if shown.contains(&value) && !known.iter().any(|by| !saw(*write, *by) && ends(by)) {
+                return Err(format!("s{site} shows x{key} without the expiry of {:?}", write.1));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the values that a site shows.
@@ -95,8 +147,10 @@ impl World {
             all.iter().map(|at| (self.site(*at).store.version(), self.site(*at).store.id())).collect();
         for key in 0..4 {
             let name = format!("x{key}");
-            let is_ahead =
-                |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until > slowest);
+            if let Some(problem) = all.iter().find_map(|at| self.check_retained(*at, key).err()) {
+                self.problem.get_or_insert(problem);
+            }
+            let is_ahead = |one: &Operation| matches!(one.change, Change::Prolong(until, _) | Change::Retain { until, .. } if until > slowest);
             let is_everywhere = |one: &Operation| {
                 one.frame.is_some_and(|last| {
                     versions.iter().all(|(version, _)| version.of(one.incarnation) >= last)
@@ -137,6 +191,7 @@ impl World {
             if let Some(value) = shown.iter().find(|value| self.expired.contains(&(key, **value))) {
                 return Err(format!("{value} in x{key} has expired at all sites, and is back"));
             }
+            self.running().into_iter().try_for_each(|at| self.check_retained(at, key))?;
             let name = format!("x{key}");
             let all =
                 self.history.0.iter().enumerate().filter(|(_, one)| one.key == name).collect::<Vec<_>>();
@@ -190,6 +245,7 @@ fn check_prolonged(all: &[(usize, &Operation)], shown: &BTreeSet<usize>, now: u6
             Change::Prolong(earlier, _) => {
                 saw(*by, *last) || !saw(*last, *by) && *earlier <= last.1.time + SKEW + INTERVAL
             }
+            Change::Retain { until, .. } => !saw(*last, *by) && *until <= last.1.time + SKEW + INTERVAL,
             _ => false,
         });
         let is_removed = |value: &usize| {

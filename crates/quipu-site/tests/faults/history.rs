@@ -44,6 +44,11 @@ pub(crate) enum Change {
     Value(usize),
     /// Sets an expiry, with the values that the client saw.
     Prolong(u64, BTreeSet<usize>),
+    /// Notes the expiry that the writer of a value saw.
+    Retain {
+        value: usize,
+        until: u64,
+    },
 }
 
 /// An end of a list.
@@ -335,7 +340,7 @@ impl Change {
         match (self, other) {
             (Self::Clear(None) | Self::Flush | Self::Expired | Self::Write(None, _) | Self::Text(_), _)
             | (Self::Expire(_), Self::Expire(_))
-            | (Self::Prolong(..), Self::Prolong(..)) => true,
+            | (Self::Prolong(..), Self::Prolong(..) | Self::Retain { .. }) => true,
             (Self::Clear(field) | Self::Write(field, _), Self::Step(at, _) | Self::Write(at, _)) => {
                 field == at
             }

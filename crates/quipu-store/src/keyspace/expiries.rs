@@ -1,12 +1,14 @@
 //! The expiries of a key.
 //!
 //! An expiry hides the values that were written before it. It does not hide later ones, so a key can have
-//! values of both kinds. Two rules decide whether an expiry counts:
+//! values of both kinds. Three rules decide whether an expiry counts:
 //!
 //! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had
 //!   prolonged before. `SET` and `PERSIST` give a key an expiry that never comes.
 //! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a
 //!   key that has expired, and since when. Otherwise rounded times could make the new value seem too old.
+//! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent removal cannot
+//!   leave the written value without it. It never prolongs an expiry that a client has set.
 //!
 //! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the
 //! same time. The latest expiry then hides everything, as in the releases that write this format.
@@ -21,12 +23,16 @@ use crate::ordered;
 /// An expiry that never comes.
 pub(crate) const NEVER: u64 = u64::MAX;
 
+/// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
+const RETAINED: u64 = 1 << 63;
+
 /// One expiry of a key. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Expiry {
     /// The change that set it.
     pub(crate) dot: Dot,
-    /// The time since which this expiry, or one that it replaced, has kept the key alive.
+    /// The time since which this expiry, or one that it replaced, has kept the key alive. It includes
+    /// the bit [`RETAINED`], as in snapshots. [`Expiry::start`] returns the time alone.
     pub(crate) since: u64,
     pub(crate) until: u64,
 }
@@ -52,8 +58,20 @@ impl WriteTimes<'_> {
 }
 
 impl Expiry {
+    pub(crate) const fn start(&self) -> u64 {
+        self.since & !RETAINED
+    }
+
+    pub(crate) const fn is_retained(&self) -> bool {
+        self.since & RETAINED != 0
+    }
+
     const fn is_mark(&self) -> bool {
-        self.since >= self.until
+        !self.is_retained() && self.since >= self.until
+    }
+
+    const fn prolongs(&self, other: &Self) -> bool {
+        self.start() < other.until && other.until < self.until && (other.is_retained() || !self.is_retained())
     }
 }
 
@@ -81,6 +99,7 @@ impl Expiries {
         match &self.0[..] {
             [] => NEVER,
             [one] if one.until > time && !one.is_mark() => one.until,
+            [one, other] if other.is_retained() && one.until == other.until && one.until > time => one.until,
             _ => self.counting().filter(|until| *until > time).min().unwrap_or(NEVER),
         }
     }
@@ -92,11 +111,15 @@ impl Expiries {
 
     /// Returns the expiries that no other one had prolonged before.
     fn counting(&self) -> impl Iterator<Item = u64> {
-        let prolongs = |other: &Expiry, until| other.since < until && until < other.until;
         // A mark repeats an expiry that somebody may have replaced.
         let set = self.0.iter().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        let untils = set.map(|expiry| expiry.until);
-        untils.filter(move |until| !self.0.iter().any(|other| prolongs(other, *until)))
+        set.filter(|expiry| !self.0.iter().any(|other| other.prolongs(expiry))).map(|expiry| expiry.until)
+    }
+
+    /// Returns the time since which the expiries after `passed` have kept the key alive, if there are any.
+    pub(crate) fn alive_since(&self, passed: u64) -> Option<u64> {
+        let ahead = self.0.iter().filter(|expiry| expiry.until > passed);
+        ahead.map(|expiry| expiry.start().max(passed)).min()
     }
 
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first,
@@ -171,6 +194,12 @@ impl Expiries {
         self.0.shrink_to_fit();
     }
 
+    /// Adds a retained expiry. It replaces the retained ones that the author had seen and that end after `since`.
+    pub(crate) fn retain(&mut self, author: &Author<'_>, since: u64, until: u64) {
+        self.0.retain(|old| !(old.is_retained() && old.until > since && author.has_seen(old.dot)));
+        self.0.push(Expiry { dot: author.dot, since: since | RETAINED, until });
+    }
+
     /// Adds an expiry. A mark replaces the earlier one of the same incarnation.
     pub(crate) fn add(&mut self, expiry: Expiry) {
         if expiry.is_mark() {
@@ -200,6 +229,11 @@ mod tests {
             (&[(0, 100), (50, NEVER)], NEVER, 0),
             (&[(0, 100), (150, NEVER)], 100, 100),
             (&[(0, 100), (100, 100)], 100, 100),
+            // A retained expiry prolongs only another retained one.
+            (&[(0, 100), (RETAINED, 500)], 100, 500),
+            (&[(0, 500), (RETAINED, 100)], 500, 500),
+            (&[(RETAINED, 100), (RETAINED, 500)], 500, 500),
+            (&[(50, NEVER), (RETAINED, 100)], NEVER, 0),
         ] {
             let all = expiries(all);
             assert_eq!((all.next(0), all.last(1000)), (next, last));

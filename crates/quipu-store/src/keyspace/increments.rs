@@ -5,9 +5,9 @@
 
 use smallvec::SmallVec;
 
-use super::Keyspace;
 use super::content::{Content, Short};
 use super::object::Env;
+use super::{Keyspace, NEVER};
 use crate::causal::{Author, Dot, History};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
@@ -73,6 +73,7 @@ impl Keyspace {
         let mut before = Number::ZERO;
         let mut total = by.clone();
         let mut was_pending = false;
+        let mut is_expiring = false;
         let env = Env { history, seed: self.seed };
         self.change(cell, |object| {
             let dot = Dot::new(me, Dot::PENDING);
@@ -83,7 +84,11 @@ impl Keyspace {
                 was_pending = increments.last == dot;
             }
             object.scalar.increment(dot, total.clone(), by, object.expiries.mark_of(me));
+            is_expiring = object.expiry() != NEVER;
         });
+        if is_expiring && !was_pending {
+            self.written.push(cell);
+        }
         // This site's own sum can need more than 64 bits, even if the value and the increment do not.
         match (before.as_integer(), total.as_integer()) {
             (Some(before), Some(_)) if !was_pending => self.pending.push((cell, before)),

@@ -65,6 +65,8 @@ pub struct Keyspace {
     me: Incarnation,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
+    /// The cells of the keys with an expiry that this site has written to in the open frame.
+    written: Vec<u32>,
     /// The numbers of keys at each place.
     counts: [Count; DATABASES],
     /// The cells of the names at each place.
@@ -99,6 +101,7 @@ impl Keyspace {
             contents: Contents::default(),
             me,
             leftovers: Vec::new(),
+            written: Vec::new(),
             counts: Default::default(),
             cells: Default::default(),
             now: 0,
@@ -273,6 +276,7 @@ impl Keyspace {
         let Self { now, me, .. } = *self;
         let mut has_leftovers = false;
         let mut is_moved = false;
+        let mut is_expiring = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
         self.change(cell, |object| {
             // Large parts of which the author had seen everything are freed later, and not entry by entry.
@@ -286,6 +290,9 @@ impl Keyspace {
                 // Without times, no expiry hides only a part of a key.
                 let passed = if history.times.latest() == 0 { 0 } else { object.passed(now) };
                 has_leftovers = object.has_leftovers(me, passed);
+            } else if author.dot.number() == history.known(me) {
+                // The change is being made, and not applied again.
+                is_expiring = change.writes() && object.expiry() != NEVER;
             }
         });
         self.lazy_free = lazy_free;
@@ -295,6 +302,14 @@ impl Keyspace {
         if has_leftovers {
             self.leftovers.push(change.key().to_vec());
         }
+        if is_expiring && self.written.last() != Some(&cell) {
+            self.written.push(cell);
+        }
+    }
+
+    /// Takes the cells of the keys with an expiry that this site has written to. Some can occur twice.
+    pub(crate) fn take_written(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.written)
     }
 
     /// Returns the keys in which other sites may have left something that only this one can remove.

@@ -289,6 +289,7 @@ impl Object {
                 self.expiries.clear(author, keeps);
                 self.expiries.add(Expiry { dot, since: *since, until: *until });
             }
+            Change::Retain { since, until, .. } => self.expiries.retain(author, *since, *until),
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
             _ => {}
         }

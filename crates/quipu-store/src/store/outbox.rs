@@ -51,6 +51,11 @@ impl Outbox {
         self.count += 1;
     }
 
+    /// Returns the number of changes in the open frame.
+    pub(super) const fn count(&self) -> u64 {
+        self.count
+    }
+
     /// Returns true if the next frame should begin.
     pub(super) const fn is_full(&self) -> bool {
         self.changes.len() > MAX_FRAME

@@ -158,7 +158,7 @@ impl Replay {
             }
             _ => {}
         }
-        if !change.is_of_expiries() {
+        if !change.is_of_expiries() || matches!(change, Change::Retain { .. }) {
             return;
         }
         if is_source && is_noted {

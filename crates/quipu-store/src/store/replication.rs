@@ -7,12 +7,13 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::events::{FILTER_FIELD, Origin};
+use super::expiry::expiry_to_retain;
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
 use super::writes::TIMES;
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::{EVENTS, TIMED};
+use crate::format::{EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object};
 use crate::mode::Mode;
@@ -80,6 +81,27 @@ impl Store {
         }
     }
 
+    /// Repeats the expiry of each key that the open frame writes to. A removal that has not seen the frame then
+    /// leaves the expiry together with the values.
+    fn retain_expiries(&mut self) {
+        let written = self.keys.take_written();
+        if written.is_empty() || self.format < RETAINED_EXPIRIES || self.history.settled().is_all() {
+            return;
+        }
+        let first = self.last_number() + 1 - self.outbox.count();
+        let open = Dot::new(self.me, first)..Dot::new(self.me, Dot::PENDING);
+        let mut key = Vec::new();
+        for cell in written {
+            let Some((name, Content::Object(object))) = self.keys.at(cell) else { continue };
+            let Some((since, until)) = expiry_to_retain(object, &open) else { continue };
+            name.clone_into(&mut key);
+            // Unlike `make`, this leaves the increments of a counter pending, for their compact encoding.
+            let change = Change::Retain { key: Bytes::new(&key), since, until };
+            let author = Author { dot: self.append(&change), seen: self.history.all_known() };
+            self.keys.apply(&change, &author, &self.history);
+        }
+    }
+
     /// Numbers a change and puts it into the open frame.
     pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
         debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
@@ -94,6 +116,7 @@ impl Store {
         for key in std::mem::take(self.keys.leftovers()) {
             self.drop_leftovers(&key);
         }
+        self.retain_expiries();
         for (cell, before) in self.keys.take_fractions() {
             self.number_increments(cell, &before);
         }
@@ -341,7 +364,7 @@ impl Store {
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
             let passed = object.passed(self.now);
             let expiry = object.expiries.iter().find(|expiry| expiry.until == passed)?;
-            Some((name.to_vec(), expiry.since, passed))
+            Some((name.to_vec(), expiry.start(), passed))
         };
         keys.filter_map(expiry).collect()
     }

@@ -72,7 +72,9 @@ impl Store {
         if object.expiries.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
             return;
         }
-        let ahead = object.expiries.iter().map(|expiry| expiry.until).filter(|until| *until > passed);
+        // An expiry that was retained for hidden values does not apply to the new ones.
+        let is_ahead = |expiry: &&Expiry| expiry.until > passed && (!expiry.is_retained() || self.has(key));
+        let ahead = object.expiries.iter().filter(is_ahead).map(|expiry| expiry.until);
         let keeps = ahead.chain(object.kept(passed, &self.history)).collect();
         let since = self.now.max(passed);
         self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
@@ -111,8 +113,7 @@ impl Store {
         let mut since = self.now.max(passed);
         let mut keeps = Vec::new();
         if let Some(object) = self.keys.object(key) {
-            let replaced = object.expiries.iter().filter(|expiry| expiry.until > passed);
-            since = replaced.map(|expiry| expiry.since).fold(since, u64::min);
+            since = since.min(object.expiries.alive_since(passed).unwrap_or(NEVER));
             keeps = object.kept(passed, &self.history);
         }
         // Another site's clock can be ahead.
@@ -149,7 +150,7 @@ impl Store {
         let until = until.min(self.now);
         let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
         let due = self.sweep.find(&self.keys, since, until, max, |time, object| {
-            let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me;
+            let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
             // One site is enough. The others wait whether it does its work.
             let is_due =
                 self.format < TIMED || time + TAKEOVER <= until || object.expiries.iter().any(is_own);

@@ -119,6 +119,9 @@ pub(crate) enum Change<'a> {
     /// A keyspace event of the author, for subscribers at other sites. It changes nothing. `client` is the
     /// site that has forwarded the command. Since format 6.
     Event { key: &'a Bytes, class: char, name: &'a str, client: Option<&'a str> },
+    /// Repeats the expiry that the author saw when it wrote to the key in this frame. `since` is as in
+    /// [`Change::Expiry`]. Since format 6.
+    Retain { key: &'a Bytes, since: u64, until: u64 },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -218,7 +221,8 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Series { .. } | Self::Mode { .. } | Self::Event { .. }) {
+        if matches!(self, Self::Series { .. } | Self::Mode { .. } | Self::Event { .. } | Self::Retain { .. })
+        {
             6
         } else if matches!(
             self,
@@ -272,7 +276,7 @@ impl Change<'_> {
         match self {
             Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
             Self::Clear { at, .. } => at.field.is_none(),
-            Self::Expire { .. } | Self::Expiry { .. } | Self::Free { .. } => true,
+            Self::Expire { .. } | Self::Expiry { .. } | Self::Retain { .. } | Self::Free { .. } => true,
             _ => false,
         }
     }
@@ -297,6 +301,7 @@ impl Change<'_> {
             | Self::Value { key, .. }
             | Self::Part { key, .. }
             | Self::Expiry { key, .. }
+            | Self::Retain { key, .. }
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],

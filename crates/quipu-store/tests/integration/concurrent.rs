@@ -11,6 +11,7 @@ mod eviction;
 mod expiry;
 mod ids;
 mod lists;
+mod retained;
 mod scores;
 mod stock;
 mod streams;
