@@ -1,7 +1,7 @@
 //! Consumers of a log of events, which move between sites. Each event counts once.
 
 use quipu_site::{Place, Task};
-use quipu_store::Reply;
+use quipu_store::{Mode, Reply};
 use serde_bytes::ByteBuf;
 
 use crate::clients::text;
@@ -16,7 +16,7 @@ impl World {
         let now = self.clocks(at);
         let site = self.site(at);
         site.store.set_time(now.wall);
-        let place = site.place_of(b"xp", true, true);
+        let place = site.place_of(b"xp", Mode::Decisions);
         if site.is_here(&place) {
             let reply = self.call(at, &lines[0]);
             self.trace(|| format!("s{at}: {} -> {reply:?}", lines[0]));

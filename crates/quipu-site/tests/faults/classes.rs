@@ -44,6 +44,8 @@ pub(crate) enum Clients {
     Homes,
     /// Sales from stocks.
     Stocks,
+    /// Reads and writes of keys in strong mode.
+    Strong,
 }
 
 /// The special event of a class.
@@ -96,9 +98,11 @@ const CALM: Class = Class {
 
 const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
+const STRONG: Class = Class { loses: true, clients: Clients::Strong, ..CALM };
+
 const SHARED_LOG: Class = Class { shared_log: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 36] = [
+pub(crate) const CLASSES: [Class; 38] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -171,6 +175,8 @@ pub(crate) const CLASSES: [Class; 36] = [
         event: Event::Backup,
         ..CALM
     },
+    Class { name: "strong mode, killed processes and partitions", kills: true, event: Event::Cut, ..STRONG },
+    Class { name: "strong mode and clean stops", event: Event::Stop, ..STRONG },
     Class { name: "stocks, partitions and killed processes", loses: true, event: Event::Cut, ..STOCKS },
     Class { name: "stocks and power cuts", power: true, event: Event::Cut, ..STOCKS },
     Class { name: "stocks and restored old directories", event: Event::Backup, ..STOCKS },
@@ -271,11 +277,11 @@ fn play(world: &mut World) -> Result<(), String> {
     if world.class.event == Event::Expiry {
         world.align_clocks()?;
     }
-    if world.class.clients == Clients::Homes {
-        world.check_homes()?;
-    }
-    if world.class.clients == Clients::Stocks {
-        world.check_stocks()?;
+    match world.class.clients {
+        Clients::Homes => world.check_homes()?,
+        Clients::Stocks => world.check_stocks()?,
+        Clients::Strong => world.check_logs()?,
+        _ => {}
     }
     world.check()?;
     world.check_readers()?;
@@ -296,6 +302,7 @@ impl World {
         match self.class.clients {
             Clients::Homes => self.use_home(site),
             Clients::Stocks => self.use_stock(site),
+            Clients::Strong => self.use_strong(site),
             _ => self.operate(site),
         }
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Effect, Outcome, Place, Task};
-use quipu_store::{CommandSpec, Database, Replies, Reply, play};
+use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
 use crate::clients::{parts, text};
@@ -70,14 +70,19 @@ impl Call {
 }
 
 impl World {
-    /// Sets clocks that differ.
+    /// Sets clocks that differ, and creates the consumer group.
     pub(crate) fn begin_homes(&mut self) {
+        self.skew_clocks();
+        self.ask(0, "XGROUP CREATE xs g 0 MKSTREAM", None);
+        self.calm().expect("no fault has happened");
+    }
+
+    /// Sets clocks that differ.
+    pub(crate) fn skew_clocks(&mut self) {
         for place in &mut self.places {
             place.lead = self.rng.i64(-SKEW..SKEW);
         }
         self.now += 20_000;
-        self.calm().expect("no fault has happened");
-        self.ask(0, "XGROUP CREATE xs g 0 MKSTREAM", None);
         self.calm().expect("no fault has happened");
     }
 
@@ -226,7 +231,7 @@ impl World {
     }
 
     /// Executes a command where it has to run. If it is a transaction, the key `watched` must not have changed there.
-    fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
+    pub(crate) fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let (now, since) = (self.clocks(at), self.now);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
@@ -235,7 +240,7 @@ impl World {
         let site = self.site(at);
         site.store.set_time(now.wall);
         let place = match watched {
-            Some(key) => site.place_of(key.as_bytes(), true, true),
+            Some(key) => site.place_of(key.as_bytes(), Mode::Decisions),
             None => site.place(Database::STORED, command, &args[1..], false),
         };
         if command.waits(&args[1..]) {
@@ -486,7 +491,7 @@ fn source_of(line: &str) -> String {
     line.strip_prefix("LPOP ").map_or("SMEMBERS xq".to_owned(), |list| format!("LRANGE {list} 0 -1"))
 }
 
-fn replayed(reply: &[u8]) -> Reply {
+pub(crate) fn replayed(reply: &[u8]) -> Reply {
     let mut replies = Replies::default();
     play(reply, &mut replies);
     // The reply to a client whose time was over is empty.

@@ -14,6 +14,7 @@ mod history;
 mod homes;
 mod network;
 mod once;
+mod order;
 mod restores;
 mod sabotage;
 mod shared_log;
@@ -23,6 +24,7 @@ mod simulated;
 mod splits;
 mod stock;
 mod stops;
+mod strong;
 mod world;
 
 use classes::{CLASSES, run};
@@ -100,6 +102,8 @@ mod class {
         moves: "homes that move while clocks differ",
         stops: "clean stops and lost messages",
         homes_and_backups: "homes and restored old directories",
+        strong: "strong mode, killed processes and partitions",
+        strong_and_stops: "strong mode and clean stops",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
         stocks_and_backups: "stocks and restored old directories",

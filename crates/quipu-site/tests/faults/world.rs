@@ -16,6 +16,7 @@ use crate::homes::Handed;
 use crate::sabotage::Sabotage;
 use crate::shared_log::SharedLog;
 use crate::stock::Escrow;
+use crate::strong::Logs;
 
 /// Size of the chunks of a snapshot, small enough for changes between them.
 const CHUNK: usize = 100;
@@ -37,6 +38,7 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) handed: Handed,
     pub(crate) escrow: Escrow,
+    pub(crate) logs: Logs,
     /// Values that had expired: no site showed them any more, although all sites knew them.
     pub(crate) expired: BTreeSet<(usize, usize)>,
     pub(crate) shared_log: SharedLog,
@@ -88,6 +90,7 @@ impl World {
             history: History::default(),
             handed: Handed::default(),
             escrow: Escrow::default(),
+            logs: Logs::default(),
             expired: BTreeSet::new(),
             shared_log: SharedLog::default(),
             network: Vec::new(),
@@ -118,8 +121,10 @@ impl World {
         if class.event == Event::Expiry {
             world.begin_expiry();
         }
-        if class.clients == Clients::Homes {
-            world.begin_homes();
+        match class.clients {
+            Clients::Homes => world.begin_homes(),
+            Clients::Strong => world.begin_strong(),
+            _ => {}
         }
         (world.class, world.sabotage) = (class, sabotage);
         world
@@ -358,6 +363,7 @@ impl World {
                 }
             }
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
+            Effect::Answer(number, outcome) if self.end_access(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
             Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position),

@@ -1,0 +1,206 @@
+//! Clients of keys in strong mode, and an operator who moves homes and changes modes meanwhile.
+//!
+//! The clients append to logs and read them. `order.rs` checks the history. There are no power cuts, after
+//! which a home may repeat decisions.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::ReplicaId;
+use quipu_site::{Outcome, Place, Task};
+use quipu_store::{CommandSpec, Database, Reply};
+use serde_bytes::ByteBuf;
+
+use crate::clients::{parts, text};
+use crate::homes::replayed;
+use crate::order::{Access, Completion, check_at_most_once, check_linearizable, check_visibility};
+use crate::world::World;
+
+/// A list that is always in strong mode, through one entry or another.
+pub(crate) const LIST: &str = "xs:list";
+
+/// A string that is always in strong mode. An append replaces its whole value, so it merges as a register does.
+pub(crate) const STRING: &str = "xs:string";
+
+/// A list whose mode changes.
+const CHANGING: &str = "xm";
+
+/// The length of a value in [`STRING`].
+const DIGITS: usize = 4;
+
+/// The history of all logs.
+#[derive(Default)]
+pub(crate) struct Logs {
+    history: Vec<Access>,
+    /// The accesses that wait for a home, by request.
+    open: BTreeMap<(ReplicaId, u64), usize>,
+    /// The number of invocations and completions so far. Many of them share a millisecond.
+    step: u64,
+}
+
+impl Logs {
+    /// Records the beginning of an append or a read. Returns its index, which is also the appended value, and its command.
+    pub(crate) fn invoke(
+        &mut self,
+        key: &'static str,
+        appends: bool,
+        site: usize,
+        connection: usize,
+    ) -> (usize, String) {
+        let index = self.history.len();
+        self.step += 1;
+        let (value, invoked, completion) = (appends.then_some(index), self.step, Completion::Unknown);
+        self.history.push(Access { key, value, site, connection, is_at_home: true, invoked, completion });
+        (index, value.map_or_else(|| read_command(key), |value| append_command(key, value)))
+    }
+
+    /// Records the reply to an access.
+    pub(crate) fn complete(&mut self, index: usize, reply: Reply) -> Result<(), String> {
+        self.step += 1;
+        let (access, at) = (&mut self.history[index], self.step);
+        access.completion = match (access.value, reply) {
+            (Some(_), Reply::Integer(length)) => {
+                let length = usize::try_from(length).expect("a length is positive");
+                Completion::Appended {
+                    at,
+                    length: if access.key == STRING { length / DIGITS } else { length },
+                }
+            }
+            (None, reply @ (Reply::Array(_) | Reply::Bulk(_) | Reply::Null)) => {
+                Completion::Read { at, values: values(reply) }
+            }
+            (_, reply) => return Err(format!("{access:?} gets the reply {reply:?}")),
+        };
+        Ok(())
+    }
+
+    /// Records that an access has not run, and never will.
+    pub(crate) fn refuse(&mut self, index: usize) {
+        self.history[index].completion = Completion::Refused;
+    }
+}
+
+impl World {
+    /// Puts the keys that begin with `xs` into strong mode, at sites whose clocks differ.
+    pub(crate) fn begin_strong(&mut self) {
+        self.skew_clocks();
+        assert_eq!(self.call(0, "QUIPU.CONSISTENCY xs STRONG"), Reply::Status("OK".into()));
+        self.calm().expect("no fault has happened");
+    }
+
+    /// Lets clients or the operator send some commands to a site.
+    pub(crate) fn use_strong(&mut self, at: usize) {
+        for _ in 0..self.rng.usize(1..4) {
+            if self.site(at).is_loading() {
+                return;
+            }
+            let (other, mode) = (self.rng.usize(..self.places.len()), self.rng.usize(..4));
+            let mode = ["LOCAL", "DECISIONS", "STRONG", "REMOVE"][mode];
+            match self.rng.u8(..32) {
+                0..8 => self.access(at, LIST),
+                8..14 => self.access(at, STRING),
+                14..20 => self.access(at, CHANGING),
+                20..22 => self.ask(at, &format!("QUIPU.HOME * s{other}"), None),
+                // A prefix with a home of its own is in strong mode too.
+                22 => self.ask(at, &format!("QUIPU.HOME xs: s{other}"), None),
+                23 => self.ask(at, "QUIPU.HOME xs: REMOVE", None),
+                24 => self.ask(at, &format!("QUIPU.CONSISTENCY * {mode}"), None),
+                25..27 => self.ask(at, &format!("QUIPU.CONSISTENCY {CHANGING} {mode}"), None),
+                27 => self.unlink(at, other),
+                _ => self.pass(100),
+            }
+        }
+    }
+
+    /// Appends to a log or reads it, on a new connection.
+    fn access(&mut self, at: usize, key: &'static str) {
+        let (index, line) = self.logs.invoke(key, self.rng.bool(), at, self.logs.history.len());
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let command = CommandSpec::find(&args).expect("the command exists");
+        let now = self.clocks(at);
+        self.set_time(at);
+        let place = self.site(at).place(Database::STORED, command, &args[1..], false);
+        self.logs.history[index].is_at_home = place != Place::Everywhere;
+        if self.site(at).is_here(&place) {
+            let reply = self.call(at, &line);
+            return self.reply_to_access(at, index, reply);
+        }
+        let commands = vec![args.iter().map(|arg| ByteBuf::from(*arg)).collect()];
+        let site = self.site(at);
+        let incarnation = site.store.id();
+        match site.ask(Task { key: ByteBuf::from(key), commands, ..Task::default() }, now) {
+            Ok(number) => {
+                self.trace(|| format!("s{at} asks the home: {line} ({number})"));
+                self.logs.open.insert((incarnation, number), index);
+            }
+            Err(_) => self.logs.refuse(index),
+        }
+    }
+
+    /// Ends the access of a request. Returns false if the request is no access.
+    pub(crate) fn end_access(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
+        let incarnation = self.site(at).store.id();
+        let Some(index) = self.logs.open.remove(&(incarnation, number)) else { return false };
+        match outcome {
+            Outcome::Reply(reply) => self.reply_to_access(at, index, replayed(reply)),
+            Outcome::Refused(_) => self.logs.refuse(index),
+            Outcome::Unknown => self.trace(|| format!("s{at}: the client of {number} gives up")),
+        }
+        true
+    }
+
+    fn reply_to_access(&mut self, at: usize, index: usize, reply: Reply) {
+        self.trace(|| format!("s{at}: access {index} -> {reply:?}"));
+        self.commit(at);
+        if let Err(problem) = self.logs.complete(index, reply) {
+            self.problem.get_or_insert(problem);
+        }
+    }
+
+    /// Waits until all requests have ended, and checks the history of each log against its final content.
+    pub(crate) fn check_logs(&mut self) -> Result<(), String> {
+        self.await_requests()?;
+        for key in [LIST, STRING, CHANGING] {
+            let log = values(self.call(0, &read_command(key)));
+            for at in self.running() {
+                let other = values(self.call(at, &read_command(key)));
+                if other != log {
+                    return Err(format!("{key} is {log:?} at s0, and {other:?} at s{at}"));
+                }
+            }
+            let history: Vec<&Access> = self.logs.history.iter().filter(|access| access.key == key).collect();
+            check_at_most_once(&history, &log)?;
+            if key == CHANGING { check_visibility(&history) } else { check_linearizable(&history, &log) }?;
+        }
+        Ok(())
+    }
+
+    /// Waits until no site has an open request, not even one whose client has gone.
+    fn await_requests(&mut self) -> Result<(), String> {
+        // A recall affects only blocked clients, but it lets a site list all its requests.
+        self.running().into_iter().for_each(|at| self.site(at).recall_requests());
+        for _ in 0..200 {
+            if self.running().into_iter().all(|at| self.site(at).undrained_requests().next().is_none()) {
+                return self.calm();
+            }
+            self.pass(200);
+        }
+        Err("a request has no end".to_owned())
+    }
+}
+
+fn append_command(key: &str, value: usize) -> String {
+    format!("{} {key} {value:0DIGITS$}", if key == STRING { "APPEND" } else { "RPUSH" })
+}
+
+fn read_command(key: &str) -> String {
+    if key == STRING { format!("GET {key}") } else { format!("LRANGE {key} 0 -1") }
+}
+
+/// Returns the values of a list or a string.
+pub(crate) fn values(reply: Reply) -> Vec<usize> {
+    let digits: String = match reply {
+        Reply::Array(_) => parts(reply).into_iter().filter_map(text).collect(),
+        _ => text(reply).unwrap_or_default(),
+    };
+    (0..digits.len()).step_by(DIGITS).map(|at| digits[at..at + DIGITS].parse().expect("a number")).collect()
+}
