@@ -195,6 +195,7 @@ impl FuzzSite {
             Message::Published { .. }
             | Message::Problem(_)
             | Message::Absent { .. }
+            | Message::Script { .. }
             | Message::Stuck
             | Message::Clock(_)
             | Message::Diverged(_)

@@ -214,7 +214,9 @@ impl<'a> Connection<'a> {
                 let mut server = self.server.borrow_mut();
                 let limit = self.session.client().reply_limit(server.global.config.max_memory);
                 self.session.out().set_limit(self.outgoing.room(limit));
+                self.session.collect_results(&mut server);
                 let (executed, stop) = execute(&mut server, self.session, &self.input.bytes[done..]);
+                self.session.send_forwarded(&mut server);
                 done += executed;
                 server.global.counters.input += executed as u64;
                 self.session.hand_over(&mut server, self.outgoing);
@@ -226,9 +228,17 @@ impl<'a> Connection<'a> {
             }
             match stop {
                 _ if self.session.out().is_full() => {
+                    self.session.abandon_forwarded(&mut self.server.borrow_mut());
                     self.session.client().buffers.set_over_output_limit(true);
                     return Ok(None);
                 }
+                Stop::Incomplete(more) if self.session.has_forwarded() => {
+                    self.wait_for_home(more.min(MAX_COMMAND)).await?
+                }
+                Stop::Retry(_) | Stop::Throttle if self.session.has_forwarded() => {
+                    self.wait_for_home(0).await?
+                }
+                Stop::Drain | Stop::DrainOrCarry => self.wait_for_home(done).await?,
                 Stop::Incomplete(more) => return Ok(Some(more)),
                 Stop::Close => return Ok(None),
                 Stop::Yield => {
@@ -281,6 +291,23 @@ impl<'a> Connection<'a> {
             // A client that has ended its input may still read.
             Err(error) = self.input.read_ahead(max) => Err(error),
         }
+    }
+
+    /// Waits for the result of a forwarded command, or for more input if there is not much more than `needed`.
+    async fn wait_for_home(&mut self, needed: usize) -> io::Result<()> {
+        self.send_all().await?;
+        if !self.session.can_collect(&self.server.borrow()) {
+            let client = Rc::clone(self.session.client());
+            let may_read = !self.session.has_left() && self.input.bytes.len() < needed + MAX_READ_AHEAD;
+            tokio::select! {
+            biased;
+            // The commands of a client that has left still run, as in Redis.
+            read = self.input.read(needed), if may_read => if read? == 0 { self.session.note_left(); },
+            () = client.woken() => {}
+            }
+        }
+        self.set_time()?;
+        Ok(())
     }
 
     /// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Fails if the client disconnects.
@@ -337,9 +364,7 @@ impl<'a> Connection<'a> {
                 }
             }
         };
-        if wait_for.can_time_out() {
-            client.set_block(Block::Waits);
-        }
+        client.set_block(Block::Waits);
         tokio::select! {
             biased;
             // A client that has gone takes no element.

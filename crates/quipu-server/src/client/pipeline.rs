@@ -4,7 +4,8 @@ use quipu_store::{Output, Script};
 use smallvec::SmallVec;
 
 use super::fan_out;
-use super::session::Session;
+use super::session::{Lookahead, Session};
+use super::transaction::borrowed;
 use super::wait_for::WaitFor;
 use crate::net::resp::{RawArgs, Request, parse, parse_similar};
 use crate::server::Server;
@@ -17,6 +18,9 @@ pub(super) const OUTPUT: usize = 1 << 20;
 
 /// Other clients get their turn after this many bytes of commands. More are not read ahead either.
 const SHARE: usize = 1 << 18;
+
+/// Maximum number of bytes of local commands that travel to the home because a later command does.
+const MAX_LOOKAHEAD: usize = 64 << 10;
 
 /// The reason for which the execution stops.
 pub(super) enum Stop {
@@ -32,6 +36,10 @@ pub(super) enum Stop {
     Retry(u16),
     /// The next command waits for room in the queues of published messages.
     Throttle,
+    /// The next command waits for results of the forwarded commands before it.
+    Drain,
+    /// The next command waits for these results too, unless it can travel to the home with a later command.
+    DrainOrCarry,
     /// The connection ends.
     Close,
 }
@@ -39,7 +47,11 @@ pub(super) enum Stop {
 impl Stop {
     /// Returns the length of the input that is done after a command of a length.
     const fn taken(&self, length: usize) -> usize {
-        if matches!(self, Self::Retry(_) | Self::Throttle) { 0 } else { length }
+        if matches!(self, Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry) {
+            0
+        } else {
+            length
+        }
     }
 }
 
@@ -76,16 +88,54 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             if *length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
-                session.out().error("ERR Protocol error: invalid bulk length");
-                return (at, Stop::Close);
+                return (at, refuse_input(session, "ERR Protocol error: invalid bulk length"));
             }
-            if let Err(stop) = session.execute(server, args) {
+            if let Err(stop) = session.execute(server, args)
+                && let Err(stop) = carry(server, session, stop, args, &input[at..])
+            {
                 return (at + stop.taken(*length), stop);
             }
             at += length;
         }
     }
     (at, Stop::Incomplete(1))
+}
+
+/// Sends a local command to the home with those around it, if a later one in the input goes there anyway.
+/// Running it here would cost a round trip: it must follow the earlier commands, and precede the later ones.
+#[cold]
+fn carry(
+    server: &mut Server,
+    session: &mut Session,
+    stop: Stop,
+    args: &[&[u8]],
+    input: &[u8],
+) -> Result<(), Stop> {
+    if !matches!(stop, Stop::DrainOrCarry) {
+        return Err(stop);
+    }
+    let mut rest = &input[..input.len().min(MAX_LOOKAHEAD)];
+    loop {
+        let (length, next) = match parse(rest, true) {
+            Request::Command(later, length) => (length, session.look_ahead(server, &later)),
+            Request::Line(later, length) => (length, session.look_ahead(server, &borrowed(&later))),
+            Request::Partial(_) | Request::Invalid(_) => return Err(Stop::Drain),
+        };
+        match next {
+            Lookahead::Forwarded => return session.execute(server, args),
+            Lookahead::Carried => rest = &rest[length..],
+            Lookahead::Stays => return Err(Stop::Drain),
+        }
+    }
+}
+
+/// Ends the connection with an error, after the replies to all earlier commands.
+fn refuse_input(session: &mut Session, error: &str) -> Stop {
+    if session.has_forwarded() {
+        return Stop::Drain;
+    }
+    session.out().error(error);
+    Stop::Close
 }
 
 fn read_ahead<'a>(
@@ -117,15 +167,15 @@ fn read_ahead<'a>(
 fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized()) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
-        Request::Invalid(error) => {
-            session.out().error(&error);
-            (0, Err(Stop::Close))
-        }
+        Request::Invalid(error) => (0, Err(refuse_input(session, &error))),
         // A malicious page could make a browser send commands after its HTTP headers.
         Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
         Request::Line(args, length) => {
-            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            (length, session.execute(server, &args))
+            let args = borrowed(&args);
+            (
+                length,
+                session.execute(server, &args).or_else(|stop| carry(server, session, stop, &args, input)),
+            )
         }
         Request::Command(args, length) => (length, session.execute(server, &args)),
     }

@@ -3,12 +3,13 @@
 //! A session has no current shard. Each command is routed to a range, which is passed as an argument.
 //!
 //! - `dispatch.rs`: running a command. `script.rs`, `blocking.rs`, `forward.rs`: commands that reply later.
-//! - `dependencies.rs`: the changes that replies wait for.
+//! - `dependencies.rs`: the changes that replies wait for. `forwarded.rs`: the commands that a home has.
 
 mod blocking;
 mod dependencies;
 mod dispatch;
 mod forward;
+mod forwarded;
 mod script;
 
 use std::rc::Rc;
@@ -28,6 +29,9 @@ use crate::registry::{Buffer, Client, ClientState, Outgoing, Push};
 use crate::server::{Server, ShardMoved, Shards};
 use crate::shard::{Global, Shard};
 use dependencies::Dependencies;
+pub(super) use forward::Lookahead;
+use forward::{Destination, Forwarding};
+use forwarded::Forwarded;
 
 /// The state of `CLIENT REPLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +44,7 @@ pub(super) enum ReplyMode {
     Off,
 }
 
-/// A request to a home.
+/// The request of a blocked client.
 struct HomeRequest {
     range: u16,
     number: u64,
@@ -65,8 +69,13 @@ pub(crate) struct Session {
     reply_mode: ReplyMode,
     /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
     has_messages: bool,
-    /// The request that the client waits for.
+    /// The request for the element that the client waits for.
     request: Option<HomeRequest>,
+    /// The other commands that wait for a home, and the replies behind them.
+    forwarded: Forwarded,
+    forwarding: Forwarding,
+    /// The home to which the running command goes.
+    destination: Option<Destination>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
     reads_here: bool,
     /// False for a client over HTTP, which gets only replies.
@@ -93,6 +102,9 @@ impl Session {
             reply_mode: ReplyMode::On,
             has_messages: false,
             request: None,
+            forwarded: Forwarded::default(),
+            forwarding: Forwarding::default(),
+            destination: None,
             reads_here: false,
             gets_messages: true,
             is_replica: false,
@@ -403,6 +415,7 @@ impl Session {
     pub(crate) fn reset(&mut self, server: &mut Server) {
         self.transaction.end(&mut server.shards);
         self.abandon(server);
+        self.abandon_forwarded(server);
         self.reads_here = false;
         for is_pattern in [false, true] {
             for name in self.subscriptions.list(is_pattern) {

@@ -150,3 +150,7 @@ impl Transaction {
         })
     }
 }
+
+pub(super) fn borrowed(args: &[Vec<u8>]) -> Vec<&[u8]> {
+    args.iter().map(Vec::as_slice).collect()
+}

@@ -12,7 +12,7 @@ use crate::net::resp::Writer;
 use crate::shard::{Global, Shard};
 
 /// The error for a command whose outcome is unknown.
-const UNKNOWN: &str =
+pub(super) const UNKNOWN: &str =
     "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
 
 /// A condition that a client waits for.
@@ -22,8 +22,7 @@ pub(crate) enum WaitFor {
     Sites { wanted: i64, position: u64 },
     /// This site has all changes of a version.
     Version(VersionVector),
-    /// A home has answered the request with this number.
-    Answer(u64),
+
     /// The command with this request number has its element.
     Element(u64),
     /// The save with this number has ended.
@@ -39,7 +38,7 @@ impl WaitFor {
         match self {
             Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
             Self::Version(version) => knows(shard, version),
-            Self::Answer(number) | Self::Element(number) => shard.requests.answer(*number).is_some(),
+            Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) | Self::Sent(number) => shard.saves.has_ended(*number),
             Self::Independent(_) => global.migration.following().is_none(),
         }
@@ -49,10 +48,6 @@ impl WaitFor {
     pub(super) fn has_reply(&self, shard: &Shard, global: &Global) -> bool {
         let is_empty = |number| shard.requests.answer(number) == Some(&Outcome::Reply(Vec::new()));
         self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
-    }
-
-    pub(super) const fn can_time_out(&self) -> bool {
-        !matches!(self, Self::Answer { .. })
     }
 
     /// Ends a wait for an element that has timed out. True if the home may just have taken one for it.
@@ -84,12 +79,10 @@ impl WaitFor {
             Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
-            Self::Answer(number) | Self::Element(number) => match (self, shard.requests.answer(*number)) {
-                (Self::Element(_), None) => out.null_array(),
-                (Self::Element(_), Some(Outcome::Reply(reply))) if reply.is_empty() => out.null_array(),
-                (_, Some(Outcome::Reply(reply))) => play(reply, out),
-                (_, Some(Outcome::Refused(home))) => out.error(&unreachable_home(home)),
-                (_, Some(Outcome::Unknown) | None) => out.error(UNKNOWN),
+            Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
+                None | Some(Ok([])) => out.null_array(),
+                Some(Ok(reply)) => play(reply, out),
+                Some(Err(error)) => out.error(&error),
             },
         }
         None
@@ -103,6 +96,15 @@ fn knows(shard: &Shard, version: &VersionVector) -> bool {
 fn sites_with(shard: &Shard, position: u64) -> i64 {
     let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(1)).count();
     i64::try_from(there).unwrap_or(i64::MAX)
+}
+
+/// Returns the recorded replies of a request, or the error for each of its commands.
+pub(super) fn reply_of(outcome: &Outcome) -> Result<&[u8], String> {
+    match outcome {
+        Outcome::Reply(reply) => Ok(reply),
+        Outcome::Refused(home) => Err(unreachable_home(home)),
+        Outcome::Unknown => Err(UNKNOWN.to_owned()),
+    }
 }
 
 /// Returns the error for a command whose home cannot be reached.

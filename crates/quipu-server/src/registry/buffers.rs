@@ -160,6 +160,10 @@ pub(crate) enum Buffer {
     Subscriptions,
     /// The prefixes of `CLIENT TRACKING`.
     Prefixes,
+    /// Commands that wait for their home.
+    Forwarded,
+    /// Results of a home that wait for earlier ones, or for the client to read.
+    Results,
     /// Replies that are not sent yet.
     Output,
     /// The unsent part of an HTTP response.
@@ -170,7 +174,7 @@ pub(crate) enum Buffer {
 #[derive(Default)]
 pub(crate) struct Buffers {
     budget: Rc<Budget>,
-    sizes: [Cell<usize>; 6],
+    sizes: [Cell<usize>; 8],
     /// The size of the queued messages, now and at the previous check.
     messages: Cell<usize>,
     previous_messages: Cell<usize>,

@@ -1,6 +1,7 @@
 //! The two tasks of a link: one writes batches of messages, and the other one reads messages.
 
 use std::io;
+use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
@@ -17,6 +18,7 @@ use crate::server::ShardHandle;
 use crate::shard::{Global, Shard};
 
 /// The minimum time between two small batches. Under load, fewer and larger messages cost less.
+/// Requests to homes and their results do not wait for it, because clients wait for them.
 const MIN_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The interval at which a link checks whether the WAL can be written again.
@@ -47,6 +49,7 @@ pub(crate) async fn write_all(
     batch: &mut WriteBatch,
 ) -> io::Result<()> {
     let mut progress = shard.get()?.watch_progress();
+    let urgency = Rc::clone(shard.get()?.requests.urgency(name));
     loop {
         let begin = instant();
         let (bytes, next) = shard.with(|shard, global| next_batch(shard, global, name))??;
@@ -72,7 +75,7 @@ pub(crate) async fn write_all(
             }
         }
         if is_small {
-            sleep(MIN_INTERVAL.saturating_sub(begin.elapsed())).await;
+            let _ = timeout(MIN_INTERVAL.saturating_sub(begin.elapsed()), urgency.notified()).await;
         } else {
             // The socket may accept one batch after the other, and clients must get their turn.
             yield_now().await;

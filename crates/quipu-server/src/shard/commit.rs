@@ -114,7 +114,11 @@ impl Shard {
         if self.site.is_snapshotting() {
             self.request_commit();
         }
-        if self.site.has_unconfirmed() || self.site.take_withheld() {
+        let has_withheld = self.site.take_withheld();
+        if has_withheld {
+            self.requests.hurry_all();
+        }
+        if has_withheld || self.site.has_unconfirmed() {
             self.notify_progress();
         }
     }
@@ -147,6 +151,9 @@ impl Shard {
             self.notify_progress();
         }
         self.publish_events(global);
+        while let Some(site) = self.site.take_answered_site() {
+            self.requests.urgency(site).notify_one();
+        }
         effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
         self.invalidate(global, None);
@@ -162,10 +169,8 @@ impl Shard {
                 }
             }
             Effect::Answer(number, outcome) => {
-                if !self.requests.wake(number) {
-                    self.notify_progress();
-                }
                 self.requests.add_answer(number, outcome);
+                global.clients.enforce_budget(global.config.max_memory);
             }
             // The receivers live as long as the shard's tasks.
             Effect::Dial(address) => _ = self.dials.send(address),

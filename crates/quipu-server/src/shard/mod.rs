@@ -25,7 +25,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
-use quipu_site::{Effect, EngineRequest, Site, Wal};
+use quipu_site::{Effect, EngineRequest, Outcome, Site, Task, Wal};
 use quipu_store::{Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
@@ -144,9 +144,39 @@ impl Shard {
         Rc::clone(&self.commit_requested)
     }
 
-    /// Wakes the links, which may have data to send, and clients waiting for a home, a save or a migration.
+    /// Wakes the links, which may have data to send, and clients waiting for a token, a save or a migration.
     pub(crate) fn notify_progress(&self) {
         self.progress.send_replace(());
+    }
+
+    /// Makes the link to the home of a request send it at once.
+    pub(crate) fn send_request(&mut self, number: u64) {
+        if let Some(home) = self.site.asked_site(number) {
+            self.requests.urgency(home).notify_one();
+        }
+        self.notify_progress();
+    }
+
+    /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
+    pub(crate) fn abandon_request(&mut self, global: &mut Global, number: u64, task: &Task) {
+        match self.requests.remove(number) {
+            Some(Outcome::Reply(reply)) => self.put_back(global, task, &reply),
+            Some(_) => {}
+            None => {
+                self.site.abandon(number);
+                if self.site.may_forward() {
+                    // A link tells the home.
+                    self.notify_progress();
+                }
+            }
+        }
+    }
+
+    /// Puts back the elements in a result that its client does not get.
+    pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) {
+        self.site.put_back(task, result);
+        self.serve_blocked(global);
+        self.request_commit();
     }
 
     pub(crate) fn watch_progress(&self) -> watch::Receiver<()> {

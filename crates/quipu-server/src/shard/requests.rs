@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+use quipu_crdt::NodeName;
 use quipu_site::{Outcome, Task};
 use quipu_store::{Store, ordered};
 
-use crate::registry::{Block, Client};
+use tokio::sync::Notify;
+
+use crate::registry::{Block, Buffer, Client};
 
 /// The maximum number of queues that are shown. The one that was used first makes room.
 const MAX_QUEUES: usize = 100;
@@ -25,6 +28,10 @@ pub(crate) struct WaitingClients {
     answers: BTreeMap<u64, Outcome>,
     /// The clients that wait for elements, with their tasks.
     blocked: BTreeMap<u64, (Rc<Client>, Task)>,
+    /// The clients of the other requests.
+    forwarded: BTreeMap<u64, Rc<Client>>,
+    /// Wakes the link to a site from its pause between small batches.
+    urgent: BTreeMap<NodeName, Rc<Notify>>,
     /// The database and key of each queue that is shown.
     queues: VecDeque<(usize, Vec<u8>)>,
     /// The number of blocked clients by database and key.
@@ -41,7 +48,30 @@ impl WaitingClients {
     }
 
     pub(super) fn add_answer(&mut self, number: u64, outcome: Outcome) {
+        if let Some(client) = self.forwarded.get(&number) {
+            client
+                .buffers
+                .set(Buffer::Results, client.buffers.get(Buffer::Results) + size_of_outcome(&outcome));
+            client.wake();
+        } else if let Some((client, _)) = self.blocked.get(&number) {
+            client.wake();
+        }
         self.answers.insert(number, outcome);
+    }
+
+    /// Notes the client of a request that the home answers at once.
+    pub(crate) fn forward(&mut self, number: u64, client: &Rc<Client>) {
+        self.forwarded.insert(number, Rc::clone(client));
+    }
+
+    /// Returns the notification that the link to a site has a request or a result to send.
+    pub(crate) fn urgency(&mut self, site: NodeName) -> &Rc<Notify> {
+        self.urgent.entry(site).or_default()
+    }
+
+    /// Notes that any link can have results to send.
+    pub(super) fn hurry_all(&self) {
+        self.urgent.values().for_each(|urgency| urgency.notify_one());
     }
 
     pub(crate) fn blocked_clients(&self) -> usize {
@@ -53,17 +83,18 @@ impl WaitingClients {
         self.blocked.insert(number, (Rc::clone(client), task));
     }
 
-    /// Wakes the client of a request. Returns false unless it waits for an element.
-    pub(super) fn wake(&self, number: u64) -> bool {
-        self.blocked.get(&number).inspect(|(client, _)| client.wake()).is_some()
-    }
-
     /// Forgets a request. Returns its outcome, if it has one.
     pub(crate) fn remove(&mut self, number: u64) -> Option<Outcome> {
         if let Some((_, task)) = self.blocked.remove(&number) {
             self.count(&task, -1);
         }
-        self.answers.remove(&number)
+        let outcome = self.answers.remove(&number);
+        if let (Some(client), Some(outcome)) = (self.forwarded.remove(&number), &outcome) {
+            client
+                .buffers
+                .set(Buffer::Results, client.buffers.get(Buffer::Results) - size_of_outcome(outcome));
+        }
+        outcome
     }
 
     /// Ends the waits of all blocked clients with an error: `MOVED`, if another server has their keys.
@@ -109,4 +140,18 @@ impl WaitingClients {
             }
         }
     }
+}
+
+impl Drop for WaitingClients {
+    /// Wakes the clients, because their range has moved away and no result will come.
+    fn drop(&mut self) {
+        for client in self.forwarded.values() {
+            client.buffers.set(Buffer::Results, 0);
+            client.wake();
+        }
+    }
+}
+
+const fn size_of_outcome(outcome: &Outcome) -> usize {
+    if let Outcome::Reply(reply) = outcome { reply.len() } else { 0 }
 }

@@ -2,12 +2,13 @@
 
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
-use quipu_store::host_commands::{FUNCTION, PUBLISH};
+use quipu_store::host_commands::{FUNCTION, PING, PUBLISH, SCRIPT, SELECT, run_script_command};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
-    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, play,
-    run_function_command,
+    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, parse_integer,
+    play, run_function_command, split_replies,
 };
 use serde_bytes::Bytes;
 
@@ -67,6 +68,11 @@ pub(crate) struct TaskScope<'a> {
 }
 
 impl Executor {
+    /// Returns the time since any fixed moment, if the host measures it.
+    pub(super) fn clock(&self) -> Option<Duration> {
+        self.guard.as_ref().map(|guard| (guard.gauges().clock)())
+    }
+
     pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: TaskScope<'_>) -> Vec<u8> {
         let store = &mut *scope.store;
         let mut reply = Recording::default();
@@ -81,7 +87,16 @@ impl Executor {
         }
         let limit = self.max_reply.map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
         let guard = self.guard.as_deref();
-        let mut client = TaskCaller { task, guard, limit, is_full: false, ceiling: None, readiness, scope };
+        let mut client = TaskCaller {
+            task,
+            database: task.database,
+            guard,
+            limit,
+            is_full: false,
+            ceiling: None,
+            readiness,
+            scope,
+        };
         for args in &task.commands {
             let args = arg_slices(args);
             let begin = reply.0.len();
@@ -97,19 +112,23 @@ impl Executor {
     }
 }
 
-pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
-    let Some(args) = task.commands.first().filter(|_| task.can_put_back()) else { return };
-    let args = arg_slices(args);
-    let addition = match (task.units(), &decode(reply)[..]) {
-        // A buyer with an id asks again.
-        (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
-            Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
+/// Adds again what the commands of a task have taken, beginning with the last.
+pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) {
+    let Some(database) = store.database(task.database).ok().filter(|_| task.can_put_back()) else { return };
+    let calls: Vec<_> = task.commands.iter().zip(split_replies(result)).collect();
+    for (args, reply) in calls.into_iter().rev() {
+        let args = arg_slices(args);
+        let addition = match (task.units(), &decode(reply)[..]) {
+            // A buyer with an id asks again.
+            (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
+                Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
+            }
+            (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
+        };
+        if let Some(args) = addition {
+            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+            execute(store, database, &args, &mut Replies::default());
         }
-        (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
-    };
-    if let (Some(args), Ok(database)) = (addition, store.database(task.database)) {
-        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-        execute(store, database, &args, &mut Replies::default());
     }
 }
 
@@ -157,6 +176,8 @@ fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> 
 /// The caller of a task's commands, in place of the client.
 struct TaskCaller<'a> {
     task: &'a Task,
+    /// The selected database. A transaction can change it.
+    database: usize,
     guard: Option<&'a dyn Guard>,
     /// The maximum size of all replies, in bytes.
     limit: usize,
@@ -179,10 +200,14 @@ impl TaskCaller<'_> {
         }
         let begin = reply.0.len();
         if command.is_some_and(|command| command.hands_out(&args[1..])) {
-            return if begin < self.limit { self.execute(args, reply) } else { reply.error(NOT_RUN) };
+            return if begin < self.limit {
+                self.execute(command, args, reply)
+            } else {
+                reply.error(NOT_RUN)
+            };
         }
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
-        if !reply.within(limit, |reply| self.execute(args, reply)) {
+        if !reply.within(limit, |reply| self.execute(command, args, reply)) {
             self.is_full = true;
             reply.error(if command.is_none_or(|command| command.writes) { RAN_TOO_LARGE } else { TOO_LARGE });
         }
@@ -198,8 +223,8 @@ impl TaskCaller<'_> {
         allocated <= *ceiling
     }
 
-    fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        match CommandSpec::find(args) {
+    fn execute(&mut self, command: Option<&'static CommandSpec>, args: &[&[u8]], out: &mut dyn Output) {
+        match command {
             Some(command) if command.is_script() && command.takes(args.len()) => {
                 match Script::begin(self.scope.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
@@ -210,8 +235,22 @@ impl TaskCaller<'_> {
             None if FUNCTION.is_called_by(args) => {
                 run_function_command(self.scope.store, &args[1..], out);
             }
+            None if SCRIPT.is_called_by(args) => run_script_command(self.scope.store, &args[1..], out),
+            None if SELECT.is_called_by(args) => self.select(args.get(1).copied().unwrap_or_default(), out),
+            None if PING.is_called_by(args) => out.status("PONG"),
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
+        }
+    }
+
+    fn select(&mut self, number: &[u8], out: &mut dyn Output) {
+        let number = parse_integer(number).and_then(|number| number.try_into().ok()).unwrap_or(usize::MAX);
+        match self.scope.store.database(number) {
+            Ok(_) => {
+                self.database = number;
+                out.status("OK");
+            }
+            Err(problem) => out.error(problem),
         }
     }
 
@@ -238,7 +277,7 @@ impl Caller for TaskCaller<'_> {
         if let Err(problem) = self.admit(args) {
             return out.error(&problem);
         }
-        let database = match self.scope.store.database(self.task.database) {
+        let database = match self.scope.store.database(self.database) {
             Ok(database) => database,
             Err(problem) => return out.error(problem),
         };
@@ -260,7 +299,7 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn database(&self) -> usize {
-        self.task.database
+        self.database
     }
 
     fn is_full(&self) -> bool {

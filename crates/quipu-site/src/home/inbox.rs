@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::Store;
+use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
+use super::scripts::LinkScripts;
 use crate::protocol::Task;
 
 /// The requests and results of one site.
@@ -20,6 +22,10 @@ pub(super) struct Inbox {
     order: VecDeque<u64>,
     /// The size of the requests in bytes.
     bytes: usize,
+    /// The keys of the requests that belonged to another home, by serial number, until they have a result.
+    skipped: BTreeMap<u64, ByteBuf>,
+    /// The scripts that have arrived over the present link.
+    pub(super) scripts: LinkScripts,
     /// The size of the results that are not in the WAL yet.
     uncommitted: usize,
     /// The size of the results in the WAL, by the position after them.
@@ -69,10 +75,31 @@ impl Inbox {
         Some(request)
     }
 
+    /// Notes a request that this site does not run now. Its site sends it again after the move of its home.
+    pub(super) fn skip(&mut self, serial: u64, task: &Task) {
+        if task.waits().is_none() {
+            self.skipped.insert(serial, task.key.clone());
+        }
+    }
+
+    /// Returns true if a request would overtake a skipped one, whose home has come back to this site since.
+    pub(super) fn would_overtake(&mut self, to: ReplyTo, store: &Store) -> bool {
+        self.skipped.retain(|serial, _| {
+            *serial != to.number
+                && *serial >= to.before
+                && !store.answers.is_answered(to.incarnation, *serial)
+        });
+        let is_here = |key: &[u8]| {
+            store.homes.home_of(key).is_some_and(|(_, home)| home.site == store.id().node.as_str())
+        };
+        self.skipped.range(..to.number).any(|(_, key)| is_here(key))
+    }
+
     /// Drops the requests. Their site sends them again.
     pub(super) fn clear(&mut self) {
         self.requests.clear();
         self.order = VecDeque::new();
+        self.skipped.clear();
         self.bytes = 0;
     }
 

@@ -6,6 +6,7 @@
 //! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client
 //!   has gone, it repeats only a cancellation. The home then returns a known result, or never runs it.
 //! - **A home ignores serial numbers whose result it knows.** Requests confirm results, so sites forget them.
+//! - **The requests of one site run in order,** so a connection can have several open ones.
 //! - **A site that stops recalls its requests,** and awaits their results. Elements in transit still arrive.
 //! - **Only a new link, a move and a stop go through all requests.** Blocked clients thus cost nothing.
 //!
@@ -13,7 +14,7 @@
 //!
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
-//! - `executor.rs`: runs a task. `watch.rs`: compares watched keys.
+//! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `wal`.
@@ -26,12 +27,15 @@ mod orphans;
 pub(crate) mod readiness;
 pub(crate) mod requests;
 pub(crate) mod routing;
+mod scripts;
 #[cfg(test)]
 mod tests;
 pub(crate) mod watch;
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::Store;
@@ -47,6 +51,7 @@ use orphans::Orphans;
 use readiness::Readiness;
 use requests::Requests;
 use routing::{home_of, is_elsewhere};
+use scripts::LinkScripts;
 use watch::{Positions, large_keys};
 
 /// The first format whose releases send the key of a cancelled task.
@@ -54,6 +59,9 @@ const CANCELS_WITH_KEY: u8 = 6;
 
 /// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
 const MAX_REQUEST: usize = 1000 << 20;
+
+/// The time after which further requests wait for the next step, so that links and clients are served.
+const MAX_TURN: Duration = Duration::from_millis(100);
 
 /// The request to which a reply belongs.
 #[derive(Clone, Copy)]
@@ -99,6 +107,8 @@ pub(crate) struct Homes {
     pub(crate) blocked: Blocked,
     pub(crate) escrow: Escrow,
     inboxes: BTreeMap<NodeName, Inbox>,
+    /// The sites for which there are new results.
+    answered: BTreeSet<NodeName>,
     positions: Positions,
     limits: Limits,
     /// The store, and its revision of the homes, by which requests and blocked clients are sorted.
@@ -131,16 +141,16 @@ impl Homes {
         if !self.has_room_for(&task) {
             return Ok(error(Task::NO_ROOM));
         }
-        let number = self.requests.open(task.clone(), store, replica, now);
+        let number = self.requests.open(Arc::new(task.clone()), store, replica, now);
         if runs_here {
             self.blocked.add(ReplyTo::own(number, store), task, &mut self.escrow, store);
         }
         Err(number)
     }
 
-    pub(crate) fn send_requests(&mut self, home: NodeName, cx: &mut Cx<'_>) {
+    pub(crate) fn send_requests(&mut self, home: NodeName, peers: &Peers, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
-        self.requests.send(home, cx);
+        self.requests.send(home, peers.get(home).map_or(0, Peer::reads), cx);
     }
 
     /// Ends the own requests that this site can decide by now, or whose home is silent.
@@ -158,6 +168,7 @@ impl Homes {
     /// Forgets what a site has asked over a link that has ended. It asks again, and so does this one.
     pub(crate) fn unlink(&mut self, name: NodeName, store: &mut Store) {
         self.forget_received(name, store);
+        self.inboxes.entry(name).and_modify(|inbox| inbox.scripts = LinkScripts::default());
         self.requests.unlink(name);
         self.readiness.unlink(name, store);
     }
@@ -201,7 +212,7 @@ impl Homes {
         incarnation: ReplicaId,
         before: u64,
         version: VersionVector,
-        requests: Vec<(u64, Task)>,
+        requests: Vec<(u64, Cow<'_, Task>)>,
         peers: &Peers,
         store: &mut Store,
     ) {
@@ -216,9 +227,25 @@ impl Homes {
             let to = ReplyTo { incarnation, number, before };
             // The peer has the same limit, unless it runs an older release. It repeats what is left out.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
-                inbox.add(ReceivedRequest { version: Arc::clone(&version), known, to, task });
+                inbox.add(ReceivedRequest {
+                    version: Arc::clone(&version),
+                    known,
+                    to,
+                    task: task.into_owned(),
+                });
             }
         }
+    }
+
+    /// Receives a script that a peer's requests call by its hash, or its removal.
+    pub(crate) fn receive_script(&mut self, name: NodeName, hash: &[u8], text: Option<&[u8]>) {
+        // The peer has the same limit.
+        self.inboxes.entry(name).or_default().scripts.set(hash, text);
+    }
+
+    /// Takes a site for which there are new results.
+    pub(crate) fn take_answered(&mut self) -> Option<NodeName> {
+        self.answered.pop_first()
     }
 
     /// Ends the own requests that have a result, executes the received ones, and judges buyers.
@@ -298,6 +325,7 @@ impl Homes {
         }
         cx.store.answer(incarnation, number, before, &reply);
         self.inboxes.entry(incarnation.node).or_default().note_result(&reply);
+        self.answered.insert(incarnation.node);
     }
 
     /// Executes a task. Its keyspace events also go to the site that has asked.
@@ -325,6 +353,7 @@ impl Homes {
 
     /// Executes the received requests whose version this site has.
     fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        let end = self.executor.clock().map(|now| now + MAX_TURN);
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides(cx)
                 && !self.is_congested(name, peers)
@@ -333,6 +362,9 @@ impl Homes {
                 self.serve_request(request, peers, cx);
                 // The request can have added elements.
                 self.serve_ready_keys(peers, cx);
+                if self.executor.clock() > end {
+                    break;
+                }
             }
         }
         self.commit_results(cx);
@@ -347,9 +379,14 @@ impl Homes {
         } else {
             !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(to.id())
         };
-        if !is_for_us || cx.store.answers.is_answered(to.incarnation, to.number) {
+        if cx.store.answers.is_answered(to.incarnation, to.number) {
             return;
         }
+        let inbox = self.inboxes.entry(to.incarnation.node).or_default();
+        if !is_for_us || inbox.would_overtake(to, cx.store) {
+            return inbox.skip(to.number, &task);
+        }
+        inbox.scripts.provide(&task, cx.store);
         self.blocked.remove(to.id(), cx.store);
         if large_keys(&task).next().is_some() {
             // The comparison reads the latest changes from the WAL.

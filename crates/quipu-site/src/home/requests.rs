@@ -1,6 +1,8 @@
 //! The open requests of this site's clients.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId, wire};
 use quipu_store::Store;
@@ -9,12 +11,13 @@ use serde_bytes::Bytes;
 use super::blocked::Blocked;
 use super::executor::put_back;
 use super::routing::home_of;
+use super::scripts::LinkScripts;
 use super::watch::{self, large_keys};
 use crate::protocol::{Effect, Message, Now, Outcome, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{MAX_SILENCE, Peers};
 
-/// Longest time for which a client waits, in milliseconds.
+/// Longest time for which a client waits after the result of the previous request, in milliseconds.
 const TIMEOUT: u64 = 10_000;
 
 /// Size of a message at which further requests wait for the next one, in bytes.
@@ -60,7 +63,9 @@ pub(crate) struct Requests {
 
 /// A request of this site.
 struct Request {
-    task: Task,
+    task: Arc<Task>,
+    /// The size of the task, in bytes.
+    size: usize,
     since: u64,
     /// The latest time at which the home was there.
     present: u64,
@@ -91,21 +96,23 @@ pub(crate) enum Withdrawal {
 
 impl Request {
     /// Returns the task for this site's present version, unless the request is withdrawn.
-    fn current_task(&self, store: &Store) -> Option<Task> {
-        let mut task = self.withdrawal.is_none().then(|| self.task.clone())?;
+    fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
+        let mut task = self.withdrawal.is_none().then(|| Arc::clone(&self.task))?;
         if !large_keys(&task).map(|name| store.watches.changes_of(name)).eq(self.changes.iter().copied()) {
-            watch::settle(&mut task, false);
+            watch::settle(Arc::make_mut(&mut task), false);
         }
         Some(task)
     }
 }
 
 impl Requests {
-    pub(crate) fn open(&mut self, task: Task, store: &mut Store, replica: &Replica, now: Now) -> u64 {
+    pub(crate) fn open(&mut self, task: Arc<Task>, store: &mut Store, replica: &Replica, now: Now) -> u64 {
         self.incarnation = Some(store.id());
         self.last += 1;
-        self.bytes += task.size();
+        let size = task.size();
+        self.bytes += size;
         let request = Request {
+            size,
             since: now.steady,
             present: now.steady,
             home: store.id().node,
@@ -162,11 +169,15 @@ impl Requests {
 
     /// Sends all requests again over the next link to a home.
     pub(super) fn unlink(&mut self, home: NodeName) {
-        let Some(RequestQueue { unsent, repeats, .. }) = self.outboxes.get_mut(&home) else { return };
+        let Some(RequestQueue { unsent, repeats, scripts, .. }) = self.outboxes.get_mut(&home) else {
+            return;
+        };
+        *scripts = LinkScripts::default();
         unsent.extend(std::mem::take(repeats).into_iter().flatten().map(|(_, number)| number));
     }
 
-    pub(super) fn send(&mut self, home: NodeName, cx: &mut Cx<'_>) {
+    /// Sends the due requests to a home that reads this format.
+    pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
         if !self.outboxes.get_mut(&home).is_some_and(|outbox| outbox.prepare(incarnation, cx.now.steady)) {
             return;
@@ -174,7 +185,7 @@ impl Requests {
         let mut requests = Vec::new();
         let mut size = 0;
         while size < MAX_BATCH
-            && let Some((serial, task)) = self.next_to_send(home, cx)
+            && let Some((serial, task)) = self.next_to_send(home, format, cx)
         {
             size += task.size();
             requests.push((serial, task));
@@ -182,13 +193,14 @@ impl Requests {
         let needs_all = requests.iter().any(|(_, task)| large_keys(task).next().is_some());
         let version = wire::encode(&if needs_all { cx.store.version() } else { cx.store.frontier() });
         let version = Bytes::new(&version);
+        let requests = requests.iter().map(|(serial, task)| (*serial, Cow::Borrowed(&**task))).collect();
         cx.send(home, &Message::Requests { incarnation, version, before: self.before(), requests });
     }
 
     /// Takes the next request whose home is this site, with its task unless it is withdrawn.
     pub(super) fn next_own(&mut self, store: &Store) -> Option<(u64, Option<Task>)> {
         let number = self.outboxes.get_mut(&store.id().node)?.unsent.pop_first()?;
-        Some((number, self.open.get(&number)?.current_task(store)))
+        Some((number, self.open.get(&number)?.current_task(store).map(Arc::unwrap_or_clone)))
     }
 
     /// Ends the requests whose results have arrived in the frames of their homes.
@@ -225,6 +237,15 @@ impl Requests {
             let Some(request) = self.open.get_mut(&number) else { continue };
             let silence = peers.silence_of(request.home.as_str(), cx.store);
             request.present = request.present.max(silence.map_or(0, |silence| now.saturating_sub(silence)));
+            if let Some((_, time)) = self
+                .outboxes
+                .get(&request.home)
+                .map(|outbox| outbox.answered)
+                .filter(|(answered, _)| *answered < number)
+            {
+                // The home works through a pipeline.
+                request.since = request.since.max(time);
+            }
             if now - request.present >= MAX_SILENCE || now - request.since >= TIMEOUT {
                 let outcome =
                     request.serial.map_or(Outcome::Refused(request.home.to_string()), |_| Outcome::Unknown);
@@ -253,7 +274,7 @@ impl Requests {
 
     /// Returns the home, the serial number and the task of each open request that was sent.
     pub(super) fn sent(&self) -> impl Iterator<Item = (NodeName, u64, &Task)> {
-        self.open.values().filter_map(|request| Some((request.home, request.serial?, &request.task)))
+        self.open.values().filter_map(|request| Some((request.home, request.serial?, &*request.task)))
     }
 
     /// Returns the serial number before which all requests have their results.
@@ -270,12 +291,15 @@ impl Requests {
     }
 
     /// Returns the serial number and the task of the next request for a home, and counts it as sent.
-    fn next_to_send(&mut self, home: NodeName, cx: &Cx<'_>) -> Option<(u64, Task)> {
+    fn next_to_send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) -> Option<(u64, Arc<Task>)> {
         let outbox = self.outboxes.get_mut(&home)?;
         let number = outbox.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
-        let cancellation = || Task { key: request.task.key.clone(), ..Task::default() };
-        let task = request.current_task(cx.store).unwrap_or_else(cancellation);
+        let cancellation = || Arc::new(Task { key: request.task.key.clone(), ..Task::default() });
+        let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
+        outbox
+            .scripts
+            .prepare(&mut task, format, cx.store, |script| cx.out.push(Effect::Send(home, script.encode())));
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;
             self.sent.insert(self.last_serial, number);
@@ -288,6 +312,9 @@ impl Requests {
 
     fn end(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         let Some(request) = self.close(number, blocked, cx.store) else { return };
+        if !request.waits {
+            self.outboxes.entry(request.home).and_modify(|outbox| outbox.answered = (number, cx.now.steady));
+        }
         match request.withdrawal {
             Some(Withdrawal::Cancelled) => put_back(&request.task, &reply, cx.store),
             Some(Withdrawal::Recalled) if reply.is_empty() => {}
@@ -299,7 +326,7 @@ impl Requests {
     fn close(&mut self, number: u64, blocked: &mut Blocked, store: &mut Store) -> Option<Request> {
         let request = self.open.remove(&number)?;
         self.outboxes.entry(request.home).and_modify(|outbox| outbox.remove(number, request.repeat));
-        self.bytes -= request.task.size();
+        self.bytes -= request.size;
         self.timed.remove(&number);
         if let Some(serial) = request.serial {
             self.sent.remove(&serial);
@@ -318,6 +345,10 @@ struct RequestQueue {
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
     repeats: [BTreeSet<(u64, u64)>; 2],
     next_repeat: u64,
+    /// The number and the time of the latest result that the home had no reason to delay.
+    answered: (u64, u64),
+    /// The scripts that the home has received over the present link.
+    scripts: LinkScripts,
     /// The incarnation that has last sent requests to this home.
     incarnation: Option<ReplicaId>,
 }

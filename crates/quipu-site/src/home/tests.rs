@@ -2,6 +2,7 @@
 
 mod blocked;
 mod limits;
+mod pipelines;
 mod watches;
 
 use std::collections::BTreeMap;
@@ -181,8 +182,8 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     paris.call("INCR n");
     for number in 1..3 {
         assert_eq!(paris.ask(task("INCR n"), NOW), Ok(number));
-        let (mut cx, homes, _) = paris.parts();
-        homes.send_requests("tokyo".into(), &mut cx);
+        let (mut cx, homes, peers) = paris.parts();
+        homes.send_requests("tokyo".into(), peers, &mut cx);
         let Some(Effect::Send(_, request)) = paris.out.pop() else { panic!("no request") };
         tokyo.receive("paris", &[request]);
     }

@@ -1,5 +1,7 @@
 //! The messages between sites.
 
+use std::borrow::Cow;
+
 use quipu_crdt::ReplicaId;
 use quipu_store::FrameError;
 use serde::{Deserialize, Serialize};
@@ -72,7 +74,7 @@ pub enum Message<'a> {
         /// The incarnation has the results of all its requests before this number.
         before: u64,
         /// The requests by number. One without commands cancels an earlier one with its number.
-        requests: Vec<(u64, Task)>,
+        requests: Vec<(u64, Cow<'a, Task>)>,
     },
     /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins
     /// with all of them. Each has true for a pattern, the name and the number. Since format 5.
@@ -103,6 +105,13 @@ pub enum Message<'a> {
     Clock(Reading),
     /// The peer has refused a snapshot, and still lacks part of it. Sent with every heartbeat. Since format 6.
     Diverged(Divergence),
+    /// A script that the following requests on this link call by its hash. Since format 6.
+    Script {
+        /// The hash, as the requests spell it.
+        hash: &'a Bytes,
+        /// The text, or `None` if the other site has flushed the script.
+        text: Option<&'a Bytes>,
+    },
 }
 
 /// The state of a site that has refused a snapshot.

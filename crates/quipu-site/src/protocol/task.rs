@@ -4,7 +4,9 @@ use quipu_store::{CommandSpec, Mode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-/// Commands that a home runs together.
+/// Commands that a home runs together: a transaction, or a part of a pipeline.
+///
+/// The result of a pipeline is the replies of its commands, one after the other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     /// A key whose home decides.
@@ -52,11 +54,21 @@ impl Task {
         self.can_wait()?.units(&self.arguments())
     }
 
-    /// Returns true if the task is one command that may take something.
+    /// Returns true if the task may take something. A transaction of several commands may also have used it.
     pub(crate) fn can_put_back(&self) -> bool {
-        let [args] = &self.commands[..] else { return false };
-        self.units().is_some()
-            || CommandSpec::find(args).is_some_and(|command| command.hands_out(&self.arguments()))
+        let takes = |args: &Vec<ByteBuf>| {
+            CommandSpec::find(args).is_some_and(|command| command.hands_out(&arg_slices(&args[1..])))
+        };
+        (self.watched.is_none() || self.commands.len() == 1)
+            && (self.units().is_some() || self.commands.iter().any(takes))
+    }
+
+    /// Returns true if the task pops elements that would be put back for a client that has gone.
+    pub fn pops(&self) -> bool {
+        let pops = |args: &Vec<ByteBuf>| {
+            CommandSpec::find(args).is_some_and(|command| command.undo(&arg_slices(&args[1..])).is_some())
+        };
+        self.can_put_back() && self.commands.iter().any(pops)
     }
 
     /// Returns the arguments of the only command, without its name.

@@ -72,16 +72,28 @@ impl Site {
         self.homes.has_room_for(task)
     }
 
-    /// Sends a task to its home, and returns the number of the request. [`Effect::Answer`] has the reply.
+    /// Sends a task to its home, and returns the number of the request. [`Effect::Answer`] has the reply. The
+    /// tasks for one home run in the order of these calls.
     ///
     /// # Errors
     /// The name of the home, if it cannot be reached. The commands do not run then.
-    pub fn ask(&mut self, task: Task, now: Now) -> Result<u64, String> {
+    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, String> {
+        let task = task.into();
         let home = routing::home_of(&task, &self.store, &self.replica).unwrap_or_default();
         if !self.is_reachable(home) {
             return Err(home.to_owned());
         }
         Ok(self.homes.requests.open(task, &mut self.store, &self.replica, now))
+    }
+
+    /// Returns the site to which an open request goes. The world should offer room to its link at once.
+    pub fn asked_site(&self, number: u64) -> Option<NodeName> {
+        self.homes.requests.home_of(number)
+    }
+
+    /// Takes a site for whose clients there are new results. The world should offer room to its link at once.
+    pub fn take_answered_site(&mut self) -> Option<NodeName> {
+        self.homes.take_answered()
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise

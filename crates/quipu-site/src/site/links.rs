@@ -127,7 +127,7 @@ impl Site {
         if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, cx)) {
             if !backlog.has_requests {
                 peers.send_read_keys(name, cx);
-                homes.send_requests(name, cx);
+                homes.send_requests(name, peers, cx);
             }
             homes.judge_buyers(peers, cx);
             homes.escrow.send(name, cx);
@@ -171,6 +171,7 @@ impl Site {
                     homes.receive(incarnation, before, version, requests, peers, cx.store);
                 }
             }
+            Message::Script { hash, text } => homes.receive_script(name, hash, text.map(|text| &text[..])),
             Message::EscrowRequest { stock, number, needed, more } => {
                 escrow::grant(name, stock, Demand { number, needed, more }, &homes.blocked.buyers(stock), cx);
             }

@@ -95,3 +95,9 @@ pub const BY_POSITION: Flags = 1 << 53;
 
 /// Lists or changes homes or modes. No mode applies to it, so that it works while a home is lost.
 pub const CONFIGURES: Flags = 1 << 60;
+
+/// Does not depend on keys, so it need not wait for the forwarded commands of its connection.
+pub const BESIDE_FORWARDED: Flags = 1 << 61;
+
+/// Makes a later transaction depend on the changes of its keys from now on.
+pub const WATCHES: Flags = 1 << 62;

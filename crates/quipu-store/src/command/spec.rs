@@ -465,6 +465,13 @@ impl CommandSpec {
         self.home.is_some_and(|test| test(store, database, args))
     }
 
+    /// Returns true if the command has the same meaning at every site, so that any can run it for a client.
+    /// Cursors and the shares of stocks belong to one site.
+    pub fn is_portable(&self) -> bool {
+        let has_keys = self.key_specs[0].is_some() && self.is_store();
+        has_keys && self.group != CommandGroup::QUIPU && !self.name.ends_with("scan") || self.publishes()
+    }
+
     /// Returns true for a call that changes nothing, although others of the same command do.
     pub fn only_reads(&self, args: &[&[u8]]) -> bool {
         self.only_reads.is_some_and(|test| test(args))

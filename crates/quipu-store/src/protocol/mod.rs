@@ -22,7 +22,7 @@ pub(crate) use args::{
 pub(crate) use error::{ErrorReply, Result};
 pub use glob::fits;
 pub(crate) use output::text_of;
-pub use output::{Output, Recording, Replies, Reply, play};
+pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 pub(crate) use random::{Random, distinct_indexes};
 pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map};
 pub(crate) use scan::{Scan, Scanned};

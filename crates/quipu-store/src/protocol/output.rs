@@ -251,6 +251,41 @@ macro_rules! reply_parts {
     };
 }
 
+/// Returns the replies of a [`Recording`] one by one, each as a recording. Damaged bytes end them.
+pub fn split_replies(mut recording: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let mut rest = recording;
+        let mut missing = 1_usize;
+        while missing > 0 {
+            let part: ReplyPart<'_>;
+            (part, rest) = postcard::take_from_bytes(rest).ok()?;
+            missing = (missing - 1).saturating_add(part.children());
+        }
+        recording.split_off(..recording.len() - rest.len())
+    })
+}
+
+/// Returns the recorded elements of a recorded reply, if it is a list.
+pub fn elements_of(reply: &[u8]) -> Option<&[u8]> {
+    let (part, elements) = postcard::take_from_bytes(reply).ok()?;
+    matches!(part, ReplyPart::Array { .. }).then_some(elements)
+}
+
+impl ReplyPart<'_> {
+    /// Returns the number of values that this part announces.
+    const fn children(&self) -> usize {
+        match *self {
+            Self::Array { length }
+            | Self::Set { length }
+            | Self::Pairs { pairs: length }
+            | Self::Streams { streams: length } => length,
+            Self::Map { pairs } => pairs.saturating_mul(2),
+            Self::Pair {} | Self::Stream {} => 2,
+            _ => 0,
+        }
+    }
+}
+
 // Frames contain the place of a part in this list, so a new one goes to the end.
 reply_parts! {
     Status = status(text: &'a str),

@@ -1,20 +1,24 @@
 //! The server's commands that also run in scripts, or at a home. The server's table has these same entries.
 
-use super::Caller;
+use super::{Caller, Script};
 use crate::command::flag::{
-    ALLOW_SUBSCRIBED, BESIDE_SCRIPTS, FAST, LOADING, MAY_REPLICATE, NEEDS_CLOCK, NEEDS_DATA, PUBSUB, STALE,
+    ALLOW_SUBSCRIBED, BESIDE_FORWARDED, BESIDE_SCRIPTS, FAST, LOADING, MAY_REPLICATE, NEEDS_CLOCK,
+    NEEDS_DATA, PUBSUB, STALE,
 };
 use crate::command::{ChannelArgs, CommandSpec as Spec};
-use crate::protocol::{Args, ErrorReply, OK, Output, Result, Status, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, Status, is, reply};
+use crate::store::Store;
 
 /// The entry of `PING`.
-pub const PING: Spec = Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS)
-    .doc("[message]", "Tests the connection");
+pub const PING: Spec =
+    Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS | BESIDE_FORWARDED)
+        .doc("[message]", "Tests the connection");
 /// The entry of `ECHO`.
-pub const ECHO: Spec =
-    Spec::new("echo", 2, LOADING | STALE | FAST | BESIDE_SCRIPTS).doc("message", "Repeats a message");
+pub const ECHO: Spec = Spec::new("echo", 2, LOADING | STALE | FAST | BESIDE_SCRIPTS | BESIDE_FORWARDED)
+    .doc("message", "Repeats a message");
 /// The entry of `SELECT`.
-pub const SELECT: Spec = Spec::new("select", 2, LOADING | STALE | FAST).doc("database", "Chooses a database");
+pub const SELECT: Spec =
+    Spec::new("select", 2, LOADING | STALE | FAST | BESIDE_FORWARDED).doc("database", "Chooses a database");
 /// The entry of `TIME`.
 pub const TIME: Spec = Spec::new("time", 1, LOADING | STALE | FAST | NEEDS_CLOCK).doc("", "Reads the clock");
 /// The entry of `PUBLISH`, which a script leaves to its [caller](Caller::call_other).
@@ -24,6 +28,9 @@ pub const PUBLISH: Spec = Spec::new("publish", 3, PUBSUB | LOADING | STALE | FAS
 /// The entry of `FUNCTION`, which changes the libraries at the home.
 pub const FUNCTION: Spec = Spec::container("function").doc("", "Function libraries");
 
+/// The entry of `SCRIPT`. In the mode `strong`, the scripts of the home count.
+pub const SCRIPT: Spec = Spec::container("script").doc("", "The script cache");
+
 pub(super) const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
 
 type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
@@ -31,6 +38,30 @@ type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
 /// The commands that a script answers itself.
 pub(super) static IN_SCRIPTS: [(Spec, ScriptHandler); 4] =
     [(PING, ping), (ECHO, |_, args, out| reply(out, args[0])), (SELECT, select), (TIME, time)];
+
+/// Executes `SCRIPT LOAD`, `SCRIPT EXISTS` or `SCRIPT FLUSH`. The arguments begin with the subcommand.
+pub fn run_script_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Output) {
+    match args {
+        [name, text] if is(name, "load") => match Script::load(store, text) {
+            Ok(hash) => out.bulk(&hash),
+            Err(error) => out.error(&error),
+        },
+        [name, hashes @ ..] if is(name, "exists") => {
+            out.array(hashes.len());
+            for hash in hashes {
+                out.integer(store.scripts.text(hash).is_some().into());
+            }
+        }
+        [name, modes @ ..] if is(name, "flush") => {
+            if modes.len() > 1 || modes.iter().any(|mode| !is(mode, "async") && !is(mode, "sync")) {
+                return out.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+            }
+            Script::forget_all(store);
+            out.status("OK");
+        }
+        _ => out.error(&ErrorReply::SYNTAX.to_string()),
+    }
+}
 
 fn ping(_: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
     match args {

@@ -1,4 +1,6 @@
-//! `quipu members`, `quipu forget`, `quipu home` and `quipu move`: commands for running servers.
+//! `quipu members`, `quipu forget` and `quipu move`: commands for running servers. `home.rs` has `quipu home`.
+
+mod home;
 
 use std::process::ExitCode;
 use std::thread::sleep;
@@ -9,6 +11,7 @@ use clap::Args;
 use super::connection::Access;
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, present, say};
+pub use home::HomeCommand;
 
 /// Longest time in which a server must receive a range, and the interval between two looks.
 const PATIENCE: Duration = Duration::from_mins(10);
@@ -32,21 +35,6 @@ pub struct MembersCommand {
 pub struct ForgetCommand {
     /// Name of the site to remove
     site: String,
-    #[command(flatten)]
-    access: Access,
-}
-
-/// Move the home (the leader for locks, pops and scripts).
-///
-/// The home is the leader for commands that need a single decision. It is one of the sites (replicas that accept
-/// writes), and does not fail over automatically.
-#[derive(Args, Debug)]
-pub struct HomeCommand {
-    /// Name of the site that becomes the home
-    site: String,
-    /// Take over from an unreachable home. Its latest decisions may be made twice, such as granting a lock
-    #[arg(long)]
-    force: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -93,31 +81,6 @@ impl ForgetCommand {
             "0" => return Err(Exit::usage(format!("there is no site `{}`; see `quipu members`", self.site))),
             _ => say(format!("{} was removed from the cluster", self.site)),
         }
-        Ok(ExitCode::SUCCESS)
-    }
-}
-
-impl HomeCommand {
-    pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let words = ["QUIPU.HOME", "*", &self.site, "FORCE"];
-        let words = &words[..if self.force { 4 } else { 3 }];
-        if let Err(error) = self.access.call(words) {
-            let text = error.to_string();
-            let is_silent = text.starts_with("TIMEOUT")
-                || text.contains("cannot be reached") && text.starts_with("LOADING");
-            if !is_silent {
-                let problem = self.access.problem(&error);
-                return Err(Exit::usage(problem.replace("add FORCE", "add --force")));
-            }
-            // A home with a full disk does not read its links, but still serves clients.
-            if self.access.at_home()?.is_none_or(|home| home.call(words).is_err()) {
-                return Err(Exit::usage(format!(
-                    "the home does not answer {}: if it is lost, add --force; its latest decisions may then be made twice",
-                    self.access.address()
-                )));
-            }
-        }
-        say(format!("{} is the home", self.site));
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -181,14 +144,5 @@ impl Access {
         let info = self.ask(&["INFO", "cluster"])?.concat();
         let held = info.lines().find_map(|line| line.strip_prefix("ranges_held:")).unwrap_or_default();
         Ok(held.split(',').any(|held| held == range))
-    }
-
-    /// Returns the access to the home of all keys, if that is another site and has a link to this server.
-    fn at_home(&self) -> Result<Option<Self>, Exit> {
-        let (homes, members) = (self.ask(&["QUIPU.HOME"])?, self.ask(&["QUIPU.MEMBERS"])?);
-        let [prefix, home, ..] = &homes[..] else { return Ok(None) };
-        let mut members = members.as_chunks::<3>().0.iter();
-        let member = members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
-        Ok(member.map(|[_, address, _]| self.at(address)))
     }
 }

@@ -1,6 +1,8 @@
 //! Commands that one site, the home, runs for the clients of all sites.
 
+mod modes;
 mod operating;
+mod pipelines;
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -99,8 +101,8 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
         clients[1].expect(&[("MULTI", "+OK"), ("SETNX a 1", "+QUEUED"), ("GET a", "+QUEUED")]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 \"1\"]");
         clients[1].expect(&[("MULTI", "+OK"), ("SETNX b 1", "+QUEUED"), ("CLIENT ID", "+QUEUED")]);
-        assert!(clients[1].call("EXEC").starts_with("-EXECABORT paris decides"));
-        clients[1].expect(&[("MULTI", "+OK"), ("SETNX b 1", "+QUEUED"), ("FLUSHDB", "+QUEUED")]);
+        assert!(clients[1].call("EXEC").starts_with("*[:1 :"));
+        clients[1].expect(&[("MULTI", "+OK"), ("SETNX c 1", "+QUEUED"), ("FLUSHDB", "+QUEUED")]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 +OK]");
         clients[1].expect(&[("GET a", NOTHING), ("EXISTS b", ":0")]);
     }

@@ -1,26 +1,23 @@
 //! `SCRIPT` and `FUNCTION`. The store runs code and has the libraries, which change at the home.
 
-use quipu_store::{Output, Script, run_function_command};
+use quipu_store::host_commands::run_script_command;
+use quipu_store::{Output, run_function_command};
 
 use super::{OK, Response, Result, is, map};
+use crate::client::fan_out::Routed;
 use crate::client::session::Session;
 use crate::server::Server;
 
-pub(super) fn load(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
-    Ok(Script::load(server.store_mut(range)?, args[0])?[..].into())
-}
-
-pub(super) fn exists(server: &mut Server, _: &mut Session, range: u16, hashes: &[&[u8]]) -> Result {
-    let scripts = &server.store_mut(range)?.scripts;
-    Ok(Response::array(hashes.iter().map(|hash| scripts.text(hash).is_some())))
-}
-
-pub(super) fn flush(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
-    if args.len() > 1 || args.iter().any(|mode| !is(mode, "async") && !is(mode, "sync")) {
-        return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
-    }
-    Script::forget_all(server.store_mut(range)?);
-    OK
+/// Runs a subcommand of `SCRIPT` that uses the cache.
+pub(super) fn cache(
+    name: &str,
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
+    run_script_command(server.store_mut(range)?, &[&[name.as_bytes()], args].concat(), session.out());
+    Ok(Response::Written)
 }
 
 pub(super) fn kill<const IS_FUNCTION: bool>(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
@@ -49,7 +46,7 @@ pub(super) fn function(
     let change = super::find(&call).filter(|command| command.writes);
     if let Some(command) = change {
         server.shard(range)?.refusal(&server.global.config, true, command.grows).map_or(Ok(()), Err)?;
-        if session.forward_without_keys(server, range, &call)? {
+        if session.forward_without_keys(server, Routed { range, command, args: &call })? {
             return Ok(Response::Written);
         }
     }

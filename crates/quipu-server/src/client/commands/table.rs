@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 
 use quipu_store::Routing::{All, Only, Previous};
 use quipu_store::flag::{
-    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, CONTAINER, DENY_OOM, FAST, Flags, KEEPS_CACHING,
-    LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE, NO_REPLY, NO_SCRIPT, PUBSUB,
-    RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WRITE,
+    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_FORWARDED, CONTAINER, DENY_OOM, FAST, Flags,
+    KEEPS_CACHING, LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE, NO_REPLY, NO_SCRIPT,
+    PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WATCHES, WRITE,
 };
-use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SELECT, TIME};
+use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SCRIPT, SELECT, TIME};
 use quipu_store::key_spec::INSPECTS;
 use quipu_store::{
     COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
@@ -97,12 +97,12 @@ const SECTIONS: &[Section<'_, Run>] = &[
 
 #[rustfmt::skip]
 const SCRIPTS: &[(Spec, Run)] = &[
-    (Spec::container("script").doc("", "The script cache"), OnServer(no_handler)),
+    (SCRIPT, OnServer(no_handler)),
     (Spec::new("script|debug", 3, NO_SCRIPT).doc("YES|SYNC|NO", "Accepts only NO"), OnServer(script::debug)),
-    (Spec::new("script|exists", -3, NO_SCRIPT).doc("sha1...", "Tests for loaded scripts"), InRange(script::exists)),
-    (Spec::new("script|flush", -2, NO_SCRIPT).routing(All).doc("[ASYNC|SYNC]", "Forgets all scripts"), InRange(script::flush)),
+    (Spec::new("script|exists", -3, NO_SCRIPT | BESIDE_FORWARDED).doc("sha1...", "Tests for loaded scripts"), InRange(|server, session, range, args| script::cache("exists", server, session, range, args))),
+    (Spec::new("script|flush", -2, NO_SCRIPT).routing(All).doc("[ASYNC|SYNC]", "Forgets all scripts"), InRange(|server, session, range, args| script::cache("flush", server, session, range, args))),
     (Spec::new("script|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a script that has not written"), OnServer(script::kill::<false>)),
-    (Spec::new("script|load", 3, NO_SCRIPT | STALE).routing(All).doc("script", "Loads a script for EVALSHA"), InRange(script::load)),
+    (Spec::new("script|load", 3, NO_SCRIPT | STALE | BESIDE_FORWARDED).routing(All).doc("script", "Loads a script for EVALSHA"), InRange(|server, session, range, args| script::cache("load", server, session, range, args))),
     (Spec::help("script|help"), OnServer(|_, session, _| help("script", session))),
     (FUNCTION, OnServer(no_handler)),
     (Spec::new("function|delete", 3, WRITE | NO_SCRIPT).routing(All).home().doc("library", "Removes a library"), InRange(|server, session, range, args| script::function("delete", server, session, range, args))),
@@ -119,12 +119,12 @@ const SCRIPTS: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const TRANSACTIONS: &[(Spec, Run)] = &[
-    (Spec::new("multi", 1, SESSION | NO_QUEUE).doc("", "Begins to queue commands"), OnServer(transaction::multi)),
+    (Spec::new("multi", 1, SESSION | NO_QUEUE | BESIDE_FORWARDED).doc("", "Begins to queue commands"), OnServer(transaction::multi)),
     (Spec::new("exec", 1, CONTROL | SKIP_SLOWLOG | NO_QUEUE | UNMONITORED | RUNS_QUEUE | NEEDS_CLOCK).routing(Previous)
         .doc("", "Runs the queued commands"), InRange(transaction::exec)),
-    (Spec::new("discard", 1, SESSION | NO_QUEUE).routing(Previous).doc("", "Drops the queued commands"), OnServer(transaction::discard)),
-    (Spec::new("watch", -2, SESSION | NO_QUEUE).keys(1, -1, 1, INSPECTS).doc("key...", "Makes EXEC fail if keys change"), InRange(transaction::watch)),
-    (Spec::new("unwatch", 1, SESSION).routing(Previous).doc("", "Cancels WATCH"), OnServer(transaction::unwatch)),
+    (Spec::new("discard", 1, SESSION | NO_QUEUE | BESIDE_FORWARDED).routing(Previous).doc("", "Drops the queued commands"), OnServer(transaction::discard)),
+    (Spec::new("watch", -2, SESSION | NO_QUEUE | WATCHES).keys(1, -1, 1, INSPECTS).doc("key...", "Makes EXEC fail if keys change"), InRange(transaction::watch)),
+    (Spec::new("unwatch", 1, SESSION | BESIDE_FORWARDED).routing(Previous).doc("", "Cancels WATCH"), OnServer(transaction::unwatch)),
 ];
 
 #[rustfmt::skip]

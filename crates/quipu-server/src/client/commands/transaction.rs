@@ -6,7 +6,7 @@ use super::{OK, Response, Result};
 use crate::acl::Occasion;
 use crate::client::fan_out::Routed;
 use crate::client::session::Session;
-use crate::client::transaction::Queued;
+use crate::client::transaction::{Queued, borrowed};
 use crate::cluster::route::CROSS_SLOT;
 use crate::config::Config;
 use crate::server::Server;
@@ -79,7 +79,9 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     }
     if session.transaction().has_changed_key(&shard.site.store) {
         session.out().null_array();
-    } else if !session.forward_all(server, range, &queue)? {
+    } else if session.has_destination() {
+        session.forward_transaction(server, range, queue)?;
+    } else {
         run_queue(server, session, range, queue, grows)?;
         if writes {
             // After a spill, the last changes are in a later frame than their commands have noted.
@@ -88,10 +90,6 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         }
     }
     Ok(Response::Written)
-}
-
-fn borrowed(args: &[Vec<u8>]) -> Vec<&[u8]> {
-    args.iter().map(Vec::as_slice).collect()
 }
 
 /// Runs a transaction. It is atomic: one thread serves all clients, and its changes form one frame.

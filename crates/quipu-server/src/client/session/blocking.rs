@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use quipu_site::{Outcome, Place, SEVERAL};
+use quipu_site::{Place, SEVERAL, Task};
 use quipu_store::{Output, play};
 
 use super::forward::to_owned;
@@ -25,7 +25,7 @@ impl Session {
             return Err(SEVERAL.into());
         }
         let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
-        let task = self.task(server, key.to_vec(), vec![to_owned(args)], None);
+        let task = Task { commands: vec![to_owned(args)], ..self.task(server, key.to_vec()) };
         let (shard, global) = server.shard_mut(range)?;
         if command.units(&args[1..]).is_none() {
             command.sources(&args[1..]).for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
@@ -45,8 +45,7 @@ impl Session {
                 self.request = Some(HomeRequest { range, number, task });
                 self.stop = Some(Stop::Wait(range, WaitFor::Element(number), millis));
                 if shard.site.may_forward() || shard.site.has_buyers() {
-                    // A link sends the request.
-                    shard.notify_progress();
+                    shard.send_request(number);
                 }
             }
         }
@@ -103,22 +102,10 @@ impl Session {
 
     /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
     pub(super) fn abandon(&mut self, server: &mut Server) {
-        let Some(HomeRequest { range, number, task }) = self.request.take() else { return };
-        let Some(shard) = server.shards.get_mut(range) else { return };
-        match shard.requests.remove(number) {
-            Some(Outcome::Reply(reply)) => {
-                shard.site.put_back(&task, &reply);
-                shard.serve_blocked(&mut server.global);
-                shard.request_commit();
-            }
-            Some(_) => {}
-            None => {
-                shard.site.abandon(number);
-                if shard.site.may_forward() {
-                    // A link tells the home.
-                    shard.notify_progress();
-                }
-            }
+        if let Some(HomeRequest { range, number, task }) = self.request.take()
+            && let Ok((shard, global)) = server.shard_mut(range)
+        {
+            shard.abandon_request(global, number, &task);
         }
     }
 }

@@ -33,6 +33,9 @@ impl Session {
             server.command_stats.note_error(error);
         }
         self.suppress_reply(start);
+        if !self.forwarded.is_empty() {
+            self.forwarded.defer(&mut self.out.bytes, start);
+        }
         if yields {
             return Err(Stop::Yield);
         }
@@ -51,14 +54,25 @@ impl Session {
     fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let range = fan_out::choose_range(server, self, args);
         let (shard, global) = self.use_shard(server, range)?;
-        global.counters.commands += 1;
         let Some(command) = self.find(args) else {
+            global.counters.commands += 1;
             self.transaction.abort_at_exec();
             // The store writes the error for unknown commands.
             quipu_store::execute(&mut shard.site.store, Database::STORED, args, &mut self.out);
             return Ok(());
         };
         let call = Routed { range, command, args };
+        let mut destination = None;
+        if shard.site.may_forward() || self.needs_plan() {
+            match self.plan(server, call) {
+                Ok(planned) => destination = planned,
+                Err(stop) => {
+                    self.stop = Some(stop);
+                    return Ok(());
+                }
+            }
+        }
+        server.global.counters.commands += 1;
         match admit(server, self, call)? {
             Admission::Wait => self.stop = Some(Stop::Retry(range)),
             Admission::Throttle => self.stop = Some(Stop::Throttle),
@@ -74,7 +88,10 @@ impl Session {
                 }
                 self.show_state();
             }
-            Admission::Run => self.route(server, call)?,
+            Admission::Run => match destination {
+                None => self.route(server, call)?,
+                Some(destination) => self.route_to(server, call, destination)?,
+            },
         }
         Ok(())
     }
@@ -130,23 +147,27 @@ impl Session {
     #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
     #[inline(always)]
     fn perform(&mut self, server: &mut Server, call: Routed<'_>) {
-        let result = if !call.command.is_store() {
-            return commands::respond(commands::run(server, self, call), &mut self.out);
-        } else if call.command.is_script() {
-            self.run_script(server, call)
-        } else if server.shards.has_several()
-            && let Some(result) = fan_out::read_keys(server, self, call)
-        {
-            return commands::respond(result, &mut self.out);
-        } else {
-            self.run_in_store(server, call)
-        };
+        let result =
+            if self.destination.is_some() && !call.command.is_script() && !call.command.has(flag::RUNS_QUEUE)
+            {
+                self.forward(server, call)
+            } else if !call.command.is_store() {
+                return commands::respond(commands::run(server, self, call), &mut self.out);
+            } else if call.command.is_script() {
+                self.run_script(server, call)
+            } else if server.shards.has_several()
+                && let Some(result) = fan_out::read_keys(server, self, call)
+            {
+                return commands::respond(result, &mut self.out);
+            } else {
+                self.run_in_store(server, call)
+            };
         if let Err(error) = result {
             self.out.error(&error);
         }
     }
 
-    /// Runs a command of the store here or at its home, or lets it block.
+    /// Runs a command of the store here, or lets it block.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     fn run_in_store(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
@@ -157,11 +178,7 @@ impl Session {
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
             return self.run_blocking(server, call);
         }
-        if shard.site.may_forward()
-            && let Some(place) = self.remote_place(shard, command, args)
-        {
-            return self.forward(server, place, call);
-        }
+
         if !command.writes {
             command.count_lookups(&mut shard.site.store, database, &args[1..]);
         }

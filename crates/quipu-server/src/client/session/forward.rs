@@ -1,144 +1,551 @@
 //! Commands that a home runs for the clients of this site.
+//!
+//! The commands of a connection take effect in their order. While some are at the home, the next one
+//!
+//! - follows them at once, if it belongs to the same home;
+//! - runs at once, if it only concerns the connection, as `MULTI` and `SELECT` do;
+//! - travels with them, if it is local but a later one in the input belongs to that home;
+//! - waits for their results otherwise.
 
 use quipu_site::{Place, SEVERAL, Task};
-use quipu_store::{CommandSpec, Mode, ScriptSource, Store, flag};
+use quipu_store::host_commands::{PING, SCRIPT, SELECT, run_script_command};
+use quipu_store::{CommandSpec, Mode, Output, Replies, Routing, elements_of, flag, play, split_replies};
 use serde_bytes::ByteBuf;
 
-use super::{HomeRequest, Session};
-use crate::client::commands::Result;
+use super::forwarded::{Batch, Slot, Step};
+use super::{ReplyMode, Session};
+use crate::client::commands::{self, Result};
 use crate::client::fan_out::Routed;
-use crate::client::pipeline::Stop;
-use crate::client::transaction::Queued;
-use crate::client::wait_for::{WaitFor, unreachable_home};
-use crate::clock::now;
+use crate::client::pipeline::{OUTPUT, Stop};
+use crate::client::transaction::{Queued, borrowed};
+use crate::client::wait_for::{UNKNOWN, unreachable_home};
 use crate::server::Server;
 use crate::shard::Shard;
 
-/// The stored names of watched keys, each with a digest of its value.
-type Digests = Vec<(ByteBuf, [u8; 20])>;
+/// The first format whose releases run `SELECT` and `SCRIPT` for other sites.
+const SESSION_COMMANDS: u8 = 6;
+
+/// The number of forwarded commands after which the link gets its turn. The home then works in parallel.
+const TURN: usize = 128;
+
+/// The site at which a command runs, if it cannot simply run here.
+pub(super) enum Destination {
+    /// The home of a key.
+    Home(Vec<u8>),
+    /// The home that has the earlier commands of the connection.
+    Same,
+    /// This site, after a round trip to the home of a key.
+    AfterBarrier(Vec<u8>),
+    /// None. The command fails with this error.
+    Nowhere(String),
+}
+
+/// The effect of a later command in the input on the local ones before it.
+pub(in crate::client) enum Lookahead {
+    /// It goes to the home of the forwarded commands, and takes them along.
+    Forwarded,
+    /// It would be taken along, too.
+    Carried,
+    /// It waits for all results, so they can run here.
+    Stays,
+}
+
+/// The state of a connection's forwarding between two commands.
+#[derive(Default)]
+pub(super) struct Forwarding {
+    /// True if local commands travel to the home, until the next one that belongs there.
+    is_carrying: bool,
+    /// The outcome of the round trip that the next command has waited for.
+    barrier: Option<Result<(), String>>,
+    /// The number of commands since the link's last turn.
+    unsent: usize,
+    /// True once the client has closed its end of the connection.
+    has_left: bool,
+    /// True once elements were put back for that client. Later replies would take the place of theirs.
+    is_muted: bool,
+}
 
 impl Session {
+    pub(in crate::client) const fn has_forwarded(&self) -> bool {
+        !self.forwarded.is_empty()
+    }
+
+    /// Returns true if the next command has to be [planned](Self::plan), even if no other site is a home.
+    #[inline]
+    pub(super) const fn needs_plan(&self) -> bool {
+        self.has_forwarded() || self.forwarding.barrier.is_some()
+    }
+
+    /// Returns true if the running command goes to a home.
+    pub(in crate::client) const fn has_destination(&self) -> bool {
+        self.destination.is_some()
+    }
+
+    pub(in crate::client) const fn has_left(&self) -> bool {
+        self.forwarding.has_left
+    }
+
+    /// Notes that the client has closed its end of the connection. It takes no more elements.
+    pub(in crate::client) const fn note_left(&mut self) {
+        self.forwarding.has_left = true;
+    }
+
+    /// Returns the place at which a command runs, if the client sends it by itself.
+    #[inline]
     pub(super) fn place(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Place {
+        self.place_in(self.database, shard, command, args)
+    }
+
+    #[inline]
+    fn place_in(&self, database: usize, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Place {
+        if !command.is_store() {
+            return if uses_script_cache(command) {
+                shard.site.place_of(b"", Mode::Strong)
+            } else {
+                Place::Everywhere
+            };
+        }
         // Without the database, the command fails here.
-        let Ok(database) = shard.site.store.database(self.database) else { return Place::Everywhere };
+        let Ok(database) = shard.site.store.database(database) else { return Place::Everywhere };
         shard.site.place(database, command, &args[1..], self.reads_here || shard.site.only_reads())
     }
 
-    /// Returns the place of a command that must be forwarded. A transaction was forwarded as a whole.
-    pub(super) fn remote_place(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Option<Place> {
-        (!self.transaction.is_running())
-            .then(|| self.place(shard, command, args))
-            .filter(|place| !shard.site.is_here(place))
+    /// Returns the place of the queued commands and the watched keys.
+    fn place_of_transaction(&self, shard: &Shard) -> Place {
+        let queue = self.transaction.commands().as_slice();
+        let decided = self.transaction.watched().chain(taken_from(queue));
+        let mut place = decided
+            .map(|name| shard.site.place_of(name, Mode::Decisions))
+            .fold(Place::Everywhere, Place::and);
+        let mut database = self.database;
+        for (command, args) in queue {
+            let args = borrowed(args);
+            if SELECT.is_called_by(&args) {
+                let chosen = String::from_utf8_lossy(args[1]).parse().ok();
+                database =
+                    chosen.filter(|chosen| shard.site.store.database(*chosen).is_ok()).unwrap_or(database);
+            }
+            place = place.and(self.place_in(database, shard, command, &args));
+        }
+        place
     }
 
-    pub(super) fn forward(&mut self, server: &mut Server, place: Place, call: Routed<'_>) -> Result<()> {
+    /// Returns the destination of a command, or `None` if it runs here and now. Fails if it has to wait.
+    #[inline]
+    pub(super) fn plan(&mut self, server: &Server, call: Routed<'_>) -> Result<Option<Destination>, Stop> {
         let Routed { range, command, args } = call;
-        let args = portable(&server.shard(range)?.site.store, command, args);
-        self.ask(server, range, place, vec![args], None)
+        let is_behind = !self.forwarded.is_empty();
+        if is_behind && self.forwarded.is_closed() {
+            return Err(Stop::Drain);
+        }
+        let barrier = self.forwarding.barrier.take();
+        let is_queued = self.transaction.is_open() && !command.has(flag::NO_QUEUE);
+        let Some(shard) = server.shards.get(range).filter(|_| !is_queued && command.takes(args.len())) else {
+            return Ok(None);
+        };
+        let is_special = !command.is_store()
+            || command.blocking.is_some()
+            || server.shards.has_several()
+            || server.global.tracking.is_on();
+        let destination = if is_special {
+            self.special_destination(server, shard, call)
+        } else {
+            destination_of(self.place(shard, command, args), shard)
+        };
+        match (destination, barrier) {
+            (Some(Destination::AfterBarrier(_)), Some(outcome)) => {
+                Ok(outcome.err().map(Destination::Nowhere))
+            }
+            (destination, _) if is_behind => self.plan_behind(server, shard, call, destination),
+            (destination, _) => Ok(destination),
+        }
+    }
+
+    fn special_destination(&self, server: &Server, shard: &Shard, call: Routed<'_>) -> Option<Destination> {
+        let Routed { command, args, .. } = call;
+        if command.has(flag::RUNS_QUEUE) {
+            return destination_of(self.place_of_transaction(shard), shard);
+        }
+        // A blocked client has a request of its own, and the homes of several shards have no common reply.
+        if command.waits(&args[1..]) || server.shards.has_several() && command.routing != Routing::ByKey {
+            return None;
+        }
+        // `WATCH` and tracking follow the changes at this site, which must first have those of the home.
+        let is_tracked = command.is_store() && !command.writes && self.is_tracking(server);
+        let place = if command.has(flag::WATCHES) {
+            args[1..]
+                .iter()
+                .map(|key| shard.site.place_of(key, Mode::Strong))
+                .fold(Place::Everywhere, Place::and)
+        } else {
+            self.place(shard, command, args)
+        };
+        match destination_of(place, shard) {
+            Some(Destination::Home(key)) if is_tracked || command.has(flag::WATCHES) => {
+                Some(Destination::AfterBarrier(key))
+            }
+            destination => destination,
+        }
+    }
+
+    /// Plans a command behind others that a home has not answered yet.
+    fn plan_behind(
+        &mut self,
+        server: &Server,
+        shard: &Shard,
+        call: Routed<'_>,
+        destination: Option<Destination>,
+    ) -> Result<Option<Destination>, Stop> {
+        let Routed { command, args, .. } = call;
+        match destination {
+            Some(Destination::Home(key))
+                if self.has_same_home(shard, &key) && !command.has(flag::CONFIGURES) =>
+            {
+                self.forwarding.is_carrying = false;
+                Ok(Some(Destination::Same))
+            }
+            None if command.has(flag::BESIDE_FORWARDED) => Ok(None),
+            None if self.can_carry(server, shard, command, args) => {
+                if self.forwarding.is_carrying {
+                    Ok(Some(Destination::Same))
+                } else {
+                    Err(Stop::DrainOrCarry)
+                }
+            }
+            _ => Err(Stop::Drain),
+        }
+    }
+
+    /// Returns true if a key has the home of the forwarded commands, also after a move, and that answers.
+    fn has_same_home(&self, shard: &Shard, key: &[u8]) -> bool {
+        let [theirs, ours] = [self.forwarded.key(), key].map(|key| shard.site.store.homes.home_of(key));
+        shard.range() == self.forwarded.range()
+            && theirs
+                .zip(ours)
+                .is_some_and(|(theirs, ours)| theirs.0 == ours.0 && shard.site.is_reachable(&ours.1.site))
+    }
+
+    /// Returns true if a local command has the same effect at the home of the forwarded ones.
+    fn can_carry(&self, server: &Server, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        let is_local = if command.has(flag::RUNS_QUEUE) {
+            self.transaction.commands().all(|(command, _)| command.is_portable())
+                && self.transaction.watched().next().is_none()
+                && self.place_of_transaction(shard) == Place::Everywhere
+        } else {
+            command.is_portable()
+                && !command.waits(&args[1..])
+                && self.place(shard, command, args) == Place::Everywhere
+        };
+        is_local && self.has_same_home(shard, self.forwarded.key()) && !self.is_tracking(server)
+    }
+
+    fn is_tracking(&self, server: &Server) -> bool {
+        server.global.tracking.mode(self.client.id).is_some()
+    }
+
+    /// Looks at a later command in the input, for a local one that could travel to the home.
+    pub(in crate::client) fn look_ahead(&mut self, server: &Server, args: &[&[u8]]) -> Lookahead {
+        let command = args.first().and_then(|_| commands::find(args));
+        // An invalid command has no effect.
+        let Some(command) = command.filter(|command| command.takes(args.len())) else {
+            return Lookahead::Carried;
+        };
+        let Some(shard) = server.shards.get(self.forwarded.range()).filter(|_| !command.waits(&args[1..]))
+        else {
+            return Lookahead::Stays;
+        };
+        match self.place(shard, command, args) {
+            Place::Home { key, .. } if self.has_same_home(shard, &key) => {
+                self.forwarding.is_carrying = true;
+                Lookahead::Forwarded
+            }
+            Place::Everywhere
+                if command.is_portable() || command.has(flag::BESIDE_FORWARDED | flag::RUNS_QUEUE) =>
+            {
+                Lookahead::Carried
+            }
+            _ => Lookahead::Stays,
+        }
+    }
+
+    /// Runs an admitted command at its destination.
+    pub(super) fn route_to(
+        &mut self,
+        server: &mut Server,
+        call: Routed<'_>,
+        destination: Destination,
+    ) -> Result<()> {
+        if let Destination::AfterBarrier(key) = destination {
+            return self.send_barrier(server, call.range, key);
+        }
+        self.destination = Some(destination);
+        let result = self.route(server, call);
+        self.destination = None;
+        result
+    }
+
+    /// Makes the running command wait until this site has everything that the home of a key has now.
+    fn send_barrier(&mut self, server: &mut Server, range: u16, key: Vec<u8>) -> Result<()> {
+        self.destination = Some(Destination::Home(key));
+        self.open_batch(server, range, None)?;
+        self.forwarded.push(&PING, to_owned(&[b"ping"]));
+        self.forwarded.reserve(Slot::Barrier);
+        self.stop = Some(Stop::Drain);
+        Ok(())
+    }
+
+    /// Adds the running command to those that go to its destination.
+    pub(super) fn forward(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
+        let Routed { range, command, args } = call;
+        if !self.forwarded.has_room_in(self.database) {
+            self.open_batch(server, range, None)?;
+        }
+        if uses_script_cache(command) {
+            // This site sends the script to whichever site is the home when it is called.
+            run_script_command(server.store_mut(range)?, &args[1..], &mut Replies::default());
+        }
+        self.forwarded.push(command, to_owned(args));
+        self.forwarded.reserve(Slot::Command { command, is_muted: self.is_muted() });
+        self.forwarding.unsent += 1;
+        if self.forwarding.unsent >= TURN {
+            self.stop = Some(Stop::Yield);
+        }
+        Ok(())
     }
 
     /// Passes a command without keys to the home of all keys. Returns false if it runs here.
     pub(in crate::client) fn forward_without_keys(
         &mut self,
         server: &mut Server,
-        range: u16,
-        args: &[&[u8]],
+        call: Routed<'_>,
     ) -> Result<bool> {
-        let shard = server.shard(range)?;
-        if shard.decides_about_all() {
+        if server.shard(call.range)?.decides_about_all() {
             return Ok(false);
         }
         if self.transaction.is_running() {
             return Err("ERR this command runs at the home: call it without MULTI".into());
         }
-        let place = shard.site.place_of(b"", Mode::Decisions);
-        self.ask(server, range, place, vec![to_owned(args)], None).map(|()| true)
+        self.destination = Some(Destination::Home(Vec::new()));
+        self.forward(server, call).map(|()| true)
     }
 
-    /// Passes a transaction to the home of its commands and watched keys. Returns false if it runs here.
-    pub(in crate::client) fn forward_all(
+    /// Sends a transaction to its destination. Commands about the connection or this server stay here.
+    pub(in crate::client) fn forward_transaction(
         &mut self,
         server: &mut Server,
         range: u16,
-        queue: &[Queued],
-    ) -> Result<bool> {
+        queue: Vec<Queued>,
+    ) -> Result<()> {
         let (shard, global) = server.shard_mut(range)?;
-        if !shard.site.may_forward() {
-            return Ok(false);
+        let is_old = shard.site.store.format() < SESSION_COMMANDS;
+        if is_old && queue.iter().any(|(_, args)| SELECT.is_called_by(&borrowed(args))) {
+            return Err(
+                "EXECABORT some sites run an older Quipu, whose home cannot run SELECT for this site".into(),
+            );
         }
-        let homes = self
-            .transaction
-            .watched()
-            .chain(taken_from(queue))
-            .map(|name| shard.site.place_of(name, Mode::Decisions));
-        let mut place = homes.fold(Place::Everywhere, Place::and);
-        let mut commands = Vec::new();
-        let mut local = None;
-        for (command, args) in queue {
-            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            if command.is_store() {
-                shard.track_reads(global, self.client.id, self.database, command, &args);
-                place = place.and(self.place(shard, command, &args));
-                commands.push(portable(&shard.site.store, command, &args));
-            } else if command.publishes() {
-                commands.push(to_owned(&args));
-            } else {
-                local = Some(command.name);
-            }
-        }
-        if shard.site.is_here(&place) {
-            return Ok(false);
-        }
-        if let (Some(name), Place::Home { site, .. }) = (local, &place) {
-            let name = name.to_ascii_uppercase();
-            let error =
-                format!("EXECABORT {site} decides about these keys, and cannot run {name} for this site");
-            return Err(error.into());
+        for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
+            shard.track_reads(global, self.client.id, self.database, command, &borrowed(args));
         }
         let watched = self
             .transaction
             .watched()
             .map(|name| (ByteBuf::from(name), shard.site.watch_digest(name)))
             .collect();
-        self.ask(server, range, place, commands, Some(watched)).map(|()| true)
+        self.open_batch(server, range, Some(watched))?;
+        let shard = server.shard_mut(range)?.0;
+        let mut steps = Vec::new();
+        for (command, args) in queue {
+            let call = borrowed(&args);
+            let is_load = SCRIPT.subcommand_name(command) == Some("load");
+            if is_load {
+                // A later command can call the script.
+                run_script_command(&mut shard.site.store, &call[1..], &mut Replies::default());
+            }
+            let is_for_both = SELECT.is_called_by(&call) || is_load && !is_old;
+            let is_for_home = command.is_store()
+                || command.publishes()
+                || self.place(shard, command, &call) != Place::Everywhere;
+            if is_for_both || is_for_home {
+                self.forwarded.push(command, to_owned(&call));
+            }
+            steps.push(if is_for_both {
+                Step::Both((command, args))
+            } else if is_for_home {
+                Step::Home
+            } else {
+                Step::Here((command, args))
+            });
+        }
+        // A task without commands would cancel its request.
+        if steps.iter().all(|step| matches!(step, Step::Here(_))) {
+            self.forwarded.push(&PING, to_owned(&[b"ping"]));
+        }
+        self.forwarded.reserve(Slot::Transaction { steps, is_muted: self.is_muted() });
+        self.forwarded.send(shard, &self.client);
+        Ok(())
     }
 
-    /// Returns the task with which the home of a key runs commands for this client.
-    pub(super) fn task(
-        &self,
-        server: &Server,
-        key: Vec<u8>,
-        commands: Vec<Vec<ByteBuf>>,
-        watched: Option<Digests>,
-    ) -> Task {
+    /// Returns a task without commands, with which the home of a key runs some for this client.
+    pub(super) fn task(&self, server: &Server, key: Vec<u8>) -> Task {
         // The home checks the commands of scripts against the user's permissions, and against the range.
         let is_limited = server.acl.is_on() || server.ranges.is_some();
         let user = if is_limited { self.client.user().clone() } else { String::new() };
-        Task { key: key.into(), database: self.database, commands, watched, user }
+        Task { key: key.into(), database: self.database, user, ..Task::default() }
     }
 
-    /// Asks a home to run commands. The client waits for the reply.
-    fn ask(
+    /// Begins a batch for the destination of the running command. A transaction has `watched` keys.
+    fn open_batch(
         &mut self,
         server: &mut Server,
         range: u16,
-        place: Place,
-        commands: Vec<Vec<ByteBuf>>,
-        watched: Option<Digests>,
+        watched: Option<Vec<(ByteBuf, [u8; 20])>>,
     ) -> Result<()> {
-        let Place::Home { key, .. } = place else { return Err(SEVERAL.into()) };
-        let task = self.task(server, key, commands, watched);
-        let (shard, _) = server.shard_mut(range)?;
-        if !shard.site.has_room_for(&task) {
-            return Err(Task::NO_ROOM.into());
+        match self.destination.take() {
+            Some(Destination::Home(key)) => {
+                let site = &server.shard(range)?.site;
+                if let Some((_, home)) =
+                    site.store.homes.home_of(&key).filter(|(_, home)| !site.is_reachable(&home.site))
+                {
+                    return Err(unreachable_home(&home.site).into());
+                }
+                self.forwarded.begin(range, key);
+                self.forwarding.is_carrying = false;
+            }
+            Some(Destination::Same) => {}
+            Some(Destination::Nowhere(error)) => return Err(error.into()),
+            Some(Destination::AfterBarrier(_)) | None => return Err(SEVERAL.into()),
         }
-        let number = shard.site.ask(task.clone(), now()).map_err(|home| unreachable_home(&home))?;
-        self.request = Some(HomeRequest { range, number, task });
-        self.stop = Some(Stop::Wait(range, WaitFor::Answer(number), 0));
-        // The link sends the request.
-        shard.notify_progress();
+        let task = Task { watched, ..self.task(server, self.forwarded.key().to_vec()) };
+        self.forwarded.open(task, server.shard_mut(range)?.0, &self.client);
         Ok(())
     }
+
+    /// Sends the commands that wait for further ones, because the input has no more for now.
+    #[inline]
+    pub(in crate::client) fn send_forwarded(&mut self, server: &mut Server) {
+        if !self.forwarded.is_empty()
+            && let Some(shard) = server.shards.get_mut(self.forwarded.range())
+        {
+            self.forwarded.send(shard, &self.client);
+            self.forwarding.unsent = 0;
+        }
+    }
+
+    /// Gives up the forwarded commands. Elements that the home has taken for them are put back.
+    pub(in crate::client) fn abandon_forwarded(&mut self, server: &mut Server) {
+        self.forwarded.abandon(server, &self.client);
+        self.forwarding = Forwarding::default();
+    }
+
+    /// Returns true if a result has arrived, or none is awaited.
+    pub(in crate::client) fn can_collect(&self, server: &Server) -> bool {
+        self.forwarded.is_empty() || self.forwarded.has_result(server)
+    }
+
+    /// Writes the replies of the forwarded commands whose results have arrived, until there is enough to send.
+    #[inline]
+    pub(in crate::client) fn collect_results(&mut self, server: &mut Server) {
+        while !self.forwarded.is_empty()
+            && !self.out.has_reached(OUTPUT)
+            && let Some((batch, result)) = self.forwarded.take_result(server, &self.client)
+        {
+            self.answer_batch(server, batch, result.as_deref().map_err(String::as_str));
+        }
+    }
+
+    fn answer_batch(&mut self, server: &mut Server, batch: Batch, result: Result<&[u8], &str>) {
+        let start = self.out.bytes.len();
+        let mut replies = split_replies(result.unwrap_or_default());
+        let error = result.err().unwrap_or(UNKNOWN);
+        for slot in batch.slots.all {
+            let begin = self.out.bytes.len();
+            let (command, is_muted) = match slot {
+                Slot::Command { command, is_muted } => {
+                    match replies.next() {
+                        Some(reply) => play(reply, &mut self.out),
+                        None => self.out.error(error),
+                    }
+                    (Some(command), is_muted)
+                }
+                Slot::Transaction { steps, is_muted } => {
+                    match replies.next() {
+                        Some(reply) => self.answer_transaction(server, reply, steps),
+                        None => self.out.error(error),
+                    }
+                    (commands::named(b"exec"), is_muted)
+                }
+                Slot::Barrier => {
+                    self.forwarding.barrier = Some(result.map(|_| ()).map_err(str::to_owned));
+                    continue;
+                }
+                Slot::Deferred(bytes) => {
+                    self.out.bytes.extend(bytes);
+                    continue;
+                }
+            };
+            if let (Some(command), Some(error)) = (command, self.out.error_at(begin)) {
+                server.command_stats.note_error(error);
+                server.command_stats.fail(command);
+            }
+            if is_muted {
+                self.out.bytes.truncate(begin);
+            }
+        }
+        let Ok((shard, global)) = server.shard_mut(self.forwarded.range()) else { return };
+        if self.forwarding.has_left && batch.task.pops() {
+            self.forwarding.is_muted = true;
+            self.reply_mode = ReplyMode::Off;
+        }
+        if self.forwarding.is_muted || self.out.is_full() {
+            self.out.discard_from(start);
+            shard.put_back(global, &batch.task, result.unwrap_or_default());
+        }
+        // The replies wait until the WAL has the result, and everything that the home knew.
+        self.dependencies.note_result(shard);
+        self.note_write(shard, global);
+    }
+
+    /// Writes the reply to `EXEC`, and runs the commands of the transaction that have stayed here.
+    fn answer_transaction(&mut self, server: &mut Server, reply: &[u8], steps: Vec<Step>) {
+        // Any other reply means that no command has run.
+        let Some(elements) = elements_of(reply) else { return play(reply, &mut self.out) };
+        let mut replies = split_replies(elements);
+        self.out.array(steps.len());
+        for step in steps {
+            let reply = if matches!(step, Step::Here(_)) { None } else { replies.next() };
+            match (step, reply) {
+                (Step::Here((command, args)) | Step::Both((command, args)), _) => {
+                    self.transaction.start(&mut server.shards);
+                    let call = Routed { range: self.forwarded.range(), command, args: &borrowed(&args) };
+                    if let Err(error) = self.route(server, call) {
+                        self.out.error(&error);
+                    }
+                    self.transaction.end(&mut server.shards);
+                }
+                (Step::Home, Some(reply)) => play(reply, &mut self.out),
+                (Step::Home, None) => self.out.error(UNKNOWN),
+            }
+        }
+    }
+
+    /// Returns true if `CLIENT REPLY` has switched off the reply to the running command.
+    const fn is_muted(&self) -> bool {
+        matches!(self.reply_mode, ReplyMode::Skip | ReplyMode::Off)
+    }
+}
+
+#[inline]
+fn destination_of(place: Place, shard: &Shard) -> Option<Destination> {
+    match place {
+        Place::Everywhere => None,
+        _ if shard.site.is_here(&place) || !shard.site.may_forward() => None,
+        Place::Home { key, .. } => Some(Destination::Home(key)),
+        Place::Several => Some(Destination::Nowhere(SEVERAL.to_owned())),
+    }
+}
+
+fn uses_script_cache(command: &CommandSpec) -> bool {
+    matches!(SCRIPT.subcommand_name(command), Some("load" | "exists" | "flush"))
 }
 
 /// Returns the collections in which a transaction both reads and removes. It hands out what it removes.
@@ -146,18 +553,6 @@ fn taken_from(queue: &[Queued]) -> impl Iterator<Item = &[u8]> {
     let keys =
         |flag| queue.iter().filter(move |(command, _)| command.has(flag)).map(|(_, args)| &args[1][..]);
     keys(flag::REMOVES).filter(move |key| keys(flag::SELECTS).any(|other| other == *key))
-}
-
-/// Returns the arguments of a command for another site, which may not know a script by its hash.
-fn portable(store: &Store, command: &CommandSpec, args: &[&[u8]]) -> Vec<ByteBuf> {
-    let mut args = to_owned(args);
-    if command.script == Some(ScriptSource::Hash)
-        && let Some(text) = store.scripts.text(&args[1])
-    {
-        args[0] = ByteBuf::from(if command.writes { "eval" } else { "eval_ro" });
-        args[1] = ByteBuf::from(text);
-    }
-    args
 }
 
 pub(super) fn to_owned(args: &[&[u8]]) -> Vec<ByteBuf> {

@@ -161,10 +161,8 @@ impl Session {
         if global.config.ranges.is_some() && Script::refuses_cluster(&shard.site.store, command, args[1]) {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
-        if shard.site.may_forward()
-            && let Some(place) = self.remote_place(shard, command, args)
-        {
-            return self.forward(server, place, call);
+        if self.destination.is_some() {
+            return self.forward(server, call);
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.

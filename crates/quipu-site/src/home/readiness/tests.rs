@@ -39,7 +39,7 @@ impl Host {
 
     fn decides_after(&mut self, millis: u64) -> bool {
         self.at(self.now.wall + millis).step(Input::Tick);
-        self.is_here(&self.place_of(b"k", true, true))
+        self.is_here(&self.place_of(b"k", quipu_store::Mode::Decisions))
     }
 
     /// Links a site, unless it is linked, and receives its heartbeat.

@@ -68,6 +68,11 @@ impl Scripts {
         self.cache.find(hash).map(|(_, text)| text)
     }
 
+    /// Adds a script that another site has sent. It is evicted like one that `EVAL` has brought.
+    pub fn add(&mut self, text: &[u8]) {
+        self.cache.add(hash(text), text);
+    }
+
     /// Returns the number of known scripts, and their bytes.
     pub fn cached(&self) -> (usize, usize) {
         self.cache.size()

@@ -1,0 +1,108 @@
+//! Several open requests of one client, and scripts by hash.
+
+use quipu_store::Script;
+
+use super::{PARIS, Pair, TOKYO};
+use crate::testing::task;
+use crate::{Input, Task};
+
+fn pipeline(lines: &[&str]) -> Task {
+    Task { commands: lines.iter().flat_map(|line| task(line).commands).collect(), ..Task::default() }
+}
+
+/// Loads a large script at tokyo, and returns a task that calls it.
+fn call_of_script(pair: &mut Pair) -> Task {
+    let text = format!("return 7 --{}", "x".repeat(30_000));
+    let hash = Script::load(&mut pair.sites[TOKYO].store, text.as_bytes()).unwrap();
+    pipeline(&[&format!("EVALSHA {} 0", String::from_utf8_lossy(&hash))])
+}
+
+#[test]
+fn requests_keep_their_order_if_the_home_moves_away_and_back() {
+    let mut pair = Pair::new();
+    let first = pair.ask(task("RPUSH l first"));
+    let early = pair.send(TOKYO);
+    let second = pair.ask(task("RPUSH l second"));
+    let late = pair.send(TOKYO);
+    pair.sites[PARIS].store.set_home(b"", "oslo", false);
+    pair.receive(PARIS, &early);
+    pair.sites[PARIS].store.set_home(b"", "paris", true);
+    pair.step(PARIS, Input::Tick);
+    pair.receive(PARIS, &late);
+    pair.pass(500);
+    assert_eq!([first, second].map(|number| pair.answer(TOKYO, number).unwrap()), ["1", "2"]);
+}
+
+#[test]
+fn all_elements_of_a_pipeline_return_if_its_client_has_gone() {
+    let mut pair = Pair::new();
+    pair.call(PARIS, "RPUSH l a b c d");
+    let number = pair.ask(pipeline(&["LPOP l", "SET k v", "LPOP l 2", "LPOP none"]));
+    pair.deliver(TOKYO);
+    pair.sites[TOKYO].abandon(number);
+    pair.pass(300);
+    assert_eq!(pair.call(PARIS, "LRANGE l 0 -1"), "[a b c d]");
+}
+
+#[test]
+fn a_request_does_not_time_out_while_those_before_it_are_answered() {
+    let mut pair = Pair::new();
+    let mut in_transit = Vec::new();
+    let numbers = [(); 4].map(|()| {
+        let number = pair.ask(task("INCR n"));
+        in_transit.push(pair.send(TOKYO));
+        number
+    });
+    for messages in in_transit {
+        for _ in 0..40 {
+            pair.now.steady += 100;
+            pair.now.wall += 100;
+            pair.step(TOKYO, Input::Tick);
+            pair.step(PARIS, Input::Tick);
+            pair.deliver(PARIS);
+        }
+        pair.receive(PARIS, &messages);
+        pair.deliver(PARIS);
+    }
+    assert_eq!(numbers.map(|number| pair.answer(TOKYO, number).unwrap()), ["1", "2", "3", "4"]);
+}
+
+#[test]
+fn a_script_crosses_a_link_once_and_outlasts_a_flush_at_the_home() {
+    let mut pair = Pair::new();
+    let call = call_of_script(&mut pair);
+    assert_eq!(pair.forward(call.clone()), "7");
+    let before = pair.traffic;
+    Script::forget_all(&mut pair.sites[PARIS].store);
+    assert_eq!(pair.forward(call.clone()), "7");
+    assert!(pair.traffic - before < 1000);
+    for site in &mut pair.sites {
+        Script::forget_all(&mut site.store);
+    }
+    assert!(pair.forward(call).starts_with("NOSCRIPT"));
+}
+
+#[test]
+fn a_new_link_gets_a_script_again() {
+    let mut pair = Pair::new();
+    let call = call_of_script(&mut pair);
+    assert_eq!(pair.forward(call.clone()), "7");
+    Script::forget_all(&mut pair.sites[PARIS].store);
+    pair.step(PARIS, Input::Unlinked("tokyo".into()));
+    pair.step(TOKYO, Input::Unlinked("paris".into()));
+    let [paris, tokyo] = &mut pair.sites;
+    paris.connect(tokyo);
+    pair.pass(300);
+    assert_eq!(pair.forward(call), "7");
+}
+
+#[test]
+fn a_home_of_the_previous_release_gets_the_text_of_a_script() {
+    let mut pair = Pair::with_format(5);
+    let call = call_of_script(&mut pair);
+    for _ in 0..2 {
+        let before = pair.traffic;
+        assert_eq!(pair.forward(call.clone()), "7");
+        assert!(pair.traffic - before > 30_000);
+    }
+}

@@ -1,0 +1,127 @@
+//! Pipelines and transactions of a client whose site is far from the home.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::time::{Duration, Instant};
+
+use super::{NOTHING, decided};
+use crate::Site;
+use crate::proxy::Proxy;
+
+/// The delay of the link in each direction.
+const DELAY_MS: u64 = 100;
+
+/// Paris, which is the home, and tokyo. Each reaches the other through a proxy.
+pub(super) struct Far {
+    pub(super) paris: Site,
+    pub(super) tokyo: Site,
+    pub(super) proxies: [Proxy; 2],
+}
+
+impl Far {
+    /// Starts both sites. The options are those of paris.
+    pub(super) fn start(options: &str) -> Self {
+        let proxies = [Proxy::start(), Proxy::start()];
+        let paris = Site::start("paris", &format!("--announce 127.0.0.1:{} {options}", proxies[0].port));
+        proxies[0].lead_to(paris.port);
+        let tokyo = Site::start(
+            "tokyo",
+            &format!("--announce 127.0.0.1:{} --peer 127.0.0.1:{}", proxies[1].port, proxies[0].port),
+        );
+        proxies[1].lead_to(tokyo.port);
+        decided(&mut tokyo.client(), "LPOP none");
+        for proxy in &proxies {
+            proxy.shape(DELAY_MS, None);
+        }
+        Self { paris, tokyo, proxies }
+    }
+}
+
+/// Sends all commands at once, and compares their replies.
+fn expect_pipeline(site: &Site, commands: &[(String, String)]) {
+    let (lines, expected): (Vec<String>, Vec<String>) = commands.iter().cloned().unzip();
+    assert_eq!(site.client().pipeline(&lines), expected);
+}
+
+fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
+    commands.iter().map(|(line, reply)| ((*line).to_owned(), (*reply).to_owned())).collect()
+}
+
+#[test]
+fn a_pipeline_shares_round_trips_and_keeps_its_order() {
+    let far = Far::start("");
+    let round = |n: u32| {
+        let (text, number) = (format!("\"{n}\""), format!(":{n}"));
+        owned(&[
+            (&format!("RPUSH l {n}"), ":1"),
+            ("LPOP l", &text),
+            ("LLEN l", ":0"),
+            ("PING", "+PONG"),
+            ("EVAL return(redis.call([[INCR]],KEYS[1])) 1 n", &number),
+            ("GET n", &text),
+            ("MULTI", "+OK"),
+            ("INCR m", "+QUEUED"),
+            ("EXEC", &format!("*[{number}]")),
+            ("NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with: "),
+            ("MULTI", "+OK"),
+            ("SETNX n 0", "+QUEUED"),
+            ("GET m", "+QUEUED"),
+            ("EXEC", &format!("*[:0 {text}]")),
+        ])
+    };
+    let commands: Vec<_> = (1..=100).flat_map(round).collect();
+    let begin = Instant::now();
+    expect_pipeline(&far.tokyo, &commands);
+    assert!(begin.elapsed() < Duration::from_millis(2 * DELAY_MS) * 30, "{:?}", begin.elapsed());
+}
+
+#[test]
+fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
+    let far = Far::start("");
+    let hash = far.paris.client().call("SCRIPT LOAD return(7)").trim_matches('"').to_owned();
+    far.paris.client().expect(&[("SCRIPT FLUSH", "+OK")]);
+    let queue = [
+        "SETNX k zero",
+        "SELECT 1",
+        "SETNX k one",
+        "PING",
+        "SCRIPT LOAD return(7)",
+        &format!("EVALSHA {hash} 0"),
+        "CLIENT SETNAME me",
+    ];
+    let mut commands = owned(&[("MULTI", "+OK")]);
+    commands.extend(owned(&queue.map(|line| (line, "+QUEUED"))));
+    commands.extend(owned(&[
+        ("EXEC", &format!("*[:1 +OK :1 +PONG \"{hash}\" :7 +OK]")),
+        ("GETDEL k", "\"one\""),
+        ("CLIENT GETNAME", "\"me\""),
+        ("SELECT 0", "+OK"),
+        ("GETDEL k", "\"zero\""),
+    ]));
+    expect_pipeline(&far.tokyo, &commands);
+}
+
+#[test]
+fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
+    let far = Far::start("");
+    let send_and_leave = |input: &str| {
+        let mut stream = TcpStream::connect(("127.0.0.1", far.tokyo.port)).unwrap();
+        stream.write_all(input.as_bytes()).unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        let mut replies = String::new();
+        stream.read_to_string(&mut replies).unwrap();
+        replies
+    };
+    assert_eq!(send_and_leave("SETNX k v\r\nRPUSH l a b\r\n"), ":1\r\n:2\r\n");
+    assert_eq!(send_and_leave("LPOP l\r\nLPOP l\r\nDEL k\r\n"), "");
+    far.tokyo.client().expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NOTHING)]);
+}
+
+#[test]
+fn local_commands_behind_a_lost_home_still_run() {
+    let far = Far::start("");
+    far.proxies.iter().for_each(Proxy::cut);
+    far.tokyo.client().until("LPOP l", |reply| reply == super::UNREACHABLE);
+    let lost = ("LPOP l", super::UNREACHABLE);
+    expect_pipeline(&far.tokyo, &owned(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]));
+}
