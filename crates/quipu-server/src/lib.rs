@@ -10,6 +10,7 @@
 //!     bind: vec!["127.0.0.1".parse().unwrap()],
 //!     port: 6379,
 //!     or_next_port: true,
+//!     unix_socket: None,
 //!     data: "./paris".into(),
 //!     peers: Vec::new(),
 //!     modes: Vec::new(),
@@ -33,6 +34,7 @@
 //!     legacy: quipu_server::LegacyCredentials::default(),
 //!     tls: quipu_server::Tls::default(),
 //!     acl_file: None,
+//!     users: String::new(),
 //!     http: quipu_server::Http::default(),
 //!     level: quipu_server::Level::Notice,
 //!     file: None,
@@ -102,19 +104,22 @@ use crate::client::commands::{catalog, set_all};
 use crate::client::listen;
 use crate::lifecycle::{background, start, stop};
 use crate::net::limits;
-use crate::net::tls::Certificates;
+use crate::net::resp::hex;
+use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
+pub use client::commands::{is_ignored_setting, setting_names};
 pub use config::holding::Holding;
-pub use config::network::{Http, SharedLog, Tls, TlsRule};
+pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
 pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};
 pub use error::StartError;
 pub use http::serve_router;
 pub use logging::Level;
 use logging::Logger;
+pub use net::resp::split_args;
 pub use net::tls::{connect, unreadable};
 pub use quipu_site::data_dir::{Lost, Repaired};
-pub use quipu_store::{FORMAT, Mode, Policy, Preset, prefix_of, presets};
+pub use quipu_store::{FORMAT, Mode, Policy, Preset, fits, prefix_of, presets};
 use server::Server;
 pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};
@@ -153,7 +158,6 @@ fn serve_boxed(
     ready: Box<dyn FnOnce(&Ready) + '_>,
     log: Rc<dyn Fn(Level, String)>,
 ) -> Result<(), StartError> {
-    config.check()?;
     if config.is_read_replica() {
         // Everything is in the shared log already.
         config.fsync = Fsync::No;
@@ -167,6 +171,14 @@ async fn run(
     ready: Box<dyn FnOnce(&Ready) + '_>,
     logger: Logger,
 ) -> Result<(), StartError> {
+    let lacks_secret = config.is_single_without_secret();
+    if lacks_secret {
+        // Nobody knows this secret, so nobody can link.
+        let mut secret = [0; 32];
+        fill_random(&mut secret).map_err(|_| StartError::Open)?;
+        config.secret = Some(hex(&secret));
+    }
+    config.check()?;
     let memory = config.allocated.map_or(0, |allocated| allocated());
     let certificates = Certificates::load(&config.tls).map_err(StartError::Tls)?;
     let (listeners, port) = listen::listen(&config).await?;
@@ -181,6 +193,12 @@ async fn run(
     }
     let settings = std::mem::take(&mut config.more);
     let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else { return Ok(()) };
+    if lacks_secret {
+        if shards.first().site.members().len() > 1 {
+            return Err(StartError::Open);
+        }
+        notes.push("other sites cannot join, because --secret is not set".to_owned());
+    }
     let startup =
         Startup { port, memory, has_open_metrics: opened.iter().any(|opened| opened.has_open_metrics) };
     let server = Rc::new(RefCell::new(Server::new(
@@ -200,8 +218,8 @@ async fn run(
     let signal = stop::signal();
     ready(&Ready { site, port, others, notes, http });
 
-    for (listener, is_encrypted) in listeners {
-        spawn(essential(listen::accept_all(Rc::clone(&server), listener, is_encrypted)));
+    for listener in listeners {
+        spawn(essential(listen::accept_all(Rc::clone(&server), listener)));
     }
     for listener in http_listeners {
         spawn(essential(listener.accept_all(Rc::clone(&server))));

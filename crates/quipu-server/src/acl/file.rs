@@ -12,7 +12,11 @@ use super::{Catalog, User, Users, user};
 const FIELD: &[u8] = b"\0aclfile";
 
 /// Reads the lines of a file. Returns all errors as one text.
-fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
+pub(crate) fn parse(
+    catalog: &'static Catalog,
+    name: &str,
+    text: &str,
+) -> Result<BTreeMap<String, User>, String> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {

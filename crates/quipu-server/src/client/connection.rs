@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use quipu_store::Output;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
@@ -18,8 +17,7 @@ use super::pipeline::{OUTPUT, Stop, execute};
 use super::session::Session;
 use super::wait_for::WaitFor;
 use crate::net::framing::first_message;
-use crate::net::limits::set_keepalive;
-use crate::net::stream::{ReadEnd, open};
+use crate::net::stream::{Accepted, ReadEnd};
 use crate::registry::{Block, Buffer, Client, Outgoing, Push};
 use crate::replication::handshake::{self, Transport};
 use crate::server::{ServerHandle, ShardHandle, ShardMoved};
@@ -54,17 +52,11 @@ enum ConnectionEnd {
 }
 
 /// Serves one client until it disconnects.
-pub(crate) async fn serve(
-    server: ServerHandle,
-    socket: TcpStream,
-    is_encrypted: bool,
-    client: Rc<Client>,
-) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    set_keepalive(&socket, server.borrow().tunables.tcp_keepalive)?;
+pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Client>) -> io::Result<()> {
+    let keepalive = server.borrow().tunables.tcp_keepalive;
     let acceptor = server.borrow().certificates.acceptor();
     let opened = tokio::select! {
-        opened = open(socket, acceptor, is_encrypted) => opened,
+        opened = socket.open(acceptor, keepalive) => opened,
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
     let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().global.clients.remove(&client))?;
@@ -98,14 +90,9 @@ pub(crate) async fn serve(
 }
 
 /// Refuses a connection with an error because there are too many clients, unless another site has made it.
-pub(crate) async fn refuse(
-    server: ServerHandle,
-    socket: TcpStream,
-    is_encrypted: bool,
-    error: &str,
-) -> io::Result<()> {
+pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) -> io::Result<()> {
     let acceptor = server.borrow().certificates.acceptor();
-    let (mut reader, mut writer) = open(socket, acceptor, is_encrypted).await?;
+    let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
     let mut input = Vec::with_capacity(INITIAL_INPUT);
     let first = async {
         while input.len() < INITIAL_INPUT && first_message(&input).is_none() {

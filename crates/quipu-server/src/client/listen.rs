@@ -4,39 +4,53 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use tokio::net::TcpListener;
+use rustix::net::sockopt::set_ipv6_v6only;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::spawn_local;
 
 use super::connection;
-use crate::net::stream::accept;
+use crate::net::stream::{Accepted, accept};
+use crate::net::unix::{BACKLOG, SocketFile};
+use crate::registry::Client;
 use crate::server::ServerHandle;
 use crate::{Config, StartError};
 
 /// Number of further ports that are tried if the requested one is in use.
 const PORTS: u16 = 100;
 
-/// Listens on all addresses. Returns the listeners, each with true if it accepts only encrypted connections,
-/// and the port at which other sites reach this one.
-pub(crate) async fn listen(config: &Config) -> Result<(Vec<(TcpListener, bool)>, u16), StartError> {
-    let mut all = Vec::new();
-    if let Some(port) = config.tls.port {
-        let (listeners, port) = listen_on(&config.bind, port).await?;
-        all.extend(listeners.into_iter().map(|listener| (listener, true)));
-        if config.has_only_tls() {
-            return Ok((all, port));
-        }
+/// A socket that accepts clients.
+pub(crate) enum Listener {
+    Tcp(TcpListener),
+    /// A port that accepts only TLS.
+    Tls(TcpListener),
+    Unix(SocketFile),
+}
+
+/// Listens on all addresses. Also returns the port at which other sites reach this one, or 0 without TCP.
+pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), StartError> {
+    let (mut all, mut port) = (Vec::new(), 0);
+    let mut listeners;
+    if let Some(tls_port) = config.tls.port {
+        (listeners, port) = listen_on(&config.bind, tls_port)?;
+        all.extend(listeners.into_iter().map(Listener::Tls));
     }
-    let (listeners, port) = listen_plain(config).await?;
-    all.extend(listeners.into_iter().map(|listener| (listener, false)));
+    if !(config.has_only_tls() || config.has_only_unix_socket()) {
+        (listeners, port) = listen_plain(config)?;
+        all.extend(listeners.into_iter().map(Listener::Tcp));
+    }
+    if let Some(socket) = &config.unix_socket {
+        let file = SocketFile::bind(socket).await;
+        all.push(Listener::Unix(file.map_err(|error| StartError::Data(socket.path.clone(), error))?));
+    }
     Ok((all, port))
 }
 
 /// Listens on the ordinary port, or on the next free one.
-async fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
+fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
     let last = if config.or_next_port { config.port.saturating_add(PORTS) } else { config.port };
     let mut port = config.port;
     loop {
-        match listen_on(&config.bind, port).await {
+        match listen_on(&config.bind, port) {
             Err(StartError::Listen(_, error)) if error.kind() == io::ErrorKind::AddrInUse && port < last => {
                 port += 1;
             }
@@ -45,29 +59,54 @@ async fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartE
     }
 }
 
-async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u16), StartError> {
+fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u16), StartError> {
     let mut listeners = Vec::new();
     for address in addresses {
         let address = SocketAddr::new(*address, port);
         let failed = |error| StartError::Listen(address, error);
-        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        let listener = bind(address, addresses.iter().any(IpAddr::is_ipv4)).map_err(failed)?;
         port = listener.local_addr().map_err(failed)?.port();
         listeners.push(listener);
     }
     Ok((listeners, port))
 }
 
-pub(crate) async fn accept_all(server: ServerHandle, listener: TcpListener, is_encrypted: bool) {
-    loop {
-        let (socket, address) = accept(&listener).await;
-        let client = server.borrow_mut().admit(&socket, address);
-        let server = Rc::clone(&server);
-        // An error of one client's connection has no effect on others.
-        spawn_local(async move {
-            match client {
-                Ok(client) => connection::serve(server, socket, is_encrypted, client).await.ok(),
-                Err(error) => connection::refuse(server, socket, is_encrypted, error).await.ok(),
-            }
-        });
+/// Opens a port. `::` also accepts IPv4, unless the server has IPv4 addresses, with which that would collide.
+fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    if address.is_ipv6() && has_ipv4 {
+        set_ipv6_v6only(&socket, true)?;
     }
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
+    loop {
+        let (socket, client) = match &listener {
+            Listener::Tcp(tcp) | Listener::Tls(tcp) => {
+                let (socket, address) = accept(tcp).await;
+                let client = server.borrow_mut().admit(&socket, address);
+                let requires_tls = matches!(listener, Listener::Tls(_));
+                (if requires_tls { Accepted::Tls(socket) } else { Accepted::Tcp(socket) }, client)
+            }
+            Listener::Unix(file) => {
+                let socket = file.accept().await;
+                (Accepted::Unix(socket), server.borrow_mut().admit_local(&file.path().to_string_lossy()))
+            }
+        };
+        spawn_connection(Rc::clone(&server), socket, client);
+    }
+}
+
+/// Serves a client that was admitted, or tells it the error.
+fn spawn_connection(server: ServerHandle, socket: Accepted, client: Result<Rc<Client>, &'static str>) {
+    // An error of one client's connection has no effect on others.
+    spawn_local(async move {
+        match client {
+            Ok(client) => connection::serve(server, socket, client).await.ok(),
+            Err(error) => connection::refuse(server, socket, error).await.ok(),
+        }
+    });
 }

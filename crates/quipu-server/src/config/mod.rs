@@ -20,7 +20,7 @@ use crate::error::StartError;
 use crate::logging::Level;
 use crate::slots::Range;
 use holding::Holding;
-use network::{Http, SharedLog, Tls};
+use network::{Http, SharedLog, Tls, UnixSocket};
 
 /// Settings of a server.
 #[derive(Clone, Debug)]
@@ -33,6 +33,8 @@ pub struct Config {
     pub port: u16,
     /// True if the next free port is taken when this one is in use.
     pub or_next_port: bool,
+    /// A Unix socket for clients.
+    pub unix_socket: Option<UnixSocket>,
     /// The data directory.
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
@@ -79,6 +81,8 @@ pub struct Config {
     pub tls: Tls,
     /// The file of users.
     pub acl_file: Option<PathBuf>,
+    /// The `user` lines of the configuration, which take the place of a file of users.
+    pub users: String,
     /// JSON over HTTP.
     pub http: Http,
     /// The minimum level of messages that are logged.
@@ -178,9 +182,9 @@ impl Config {
 
     /// Refuses settings that contradict each other, or leave the server open to other machines.
     pub(crate) fn check(&self) -> Result<(), StartError> {
-        let is_missing = |text: &Option<String>| text.as_ref().is_none_or(String::is_empty);
-        let has_login = !is_missing(&self.password) || self.acl_file.is_some();
-        if !(self.is_local() || has_login && !is_missing(&self.secret)) {
+        let has_login =
+            !is_missing(self.password.as_deref()) || self.acl_file.is_some() || !self.users.is_empty();
+        if !(self.is_local() || has_login && !is_missing(self.secret.as_deref())) {
             return Err(StartError::Open);
         }
         if !(self.http.is_local() || has_login) {
@@ -190,11 +194,30 @@ impl Config {
             let reason = "`log` needs the address of a log that all sites share (--log)";
             return Err(StartError::Setting("fsync".to_owned(), reason));
         }
+        if self.acl_file.is_some() && !self.users.is_empty() {
+            let reason = "users cannot be both here and in `aclfile`: move these lines to that file";
+            return Err(StartError::Setting("user".to_owned(), reason));
+        }
+        if self.has_only_unix_socket() && !(self.peers.is_empty() && self.ranges.is_none()) {
+            let reason = "0 with --unixsocket disables TCP, which --peer and --ranges need: choose a port";
+            return Err(StartError::Setting("port".to_owned(), reason));
+        }
         if self.is_read_replica() && (self.alone || self.previous_site == PreviousSite::Leaves) {
             let reason = "this server does not change the cluster: leave out --alone and --rename";
             return Err(StartError::Setting("read-only".to_owned(), reason));
         }
         Ok(())
+    }
+
+    /// Returns true if other machines can reach this server, and it has neither a secret nor a use for one.
+    pub(crate) fn is_single_without_secret(&self) -> bool {
+        let is_single = self.peers.is_empty() && self.shared_log.is_none() && self.ranges.is_none();
+        is_single && !self.is_local() && is_missing(self.secret.as_deref())
+    }
+
+    /// Returns true if the server has no TCP port for clients. As in Redis, the port is then 0.
+    pub const fn has_only_unix_socket(&self) -> bool {
+        self.unix_socket.is_some() && self.tls.port.is_none() && self.port == 0 && !self.or_next_port
     }
 
     pub(crate) fn is_read_replica(&self) -> bool {
@@ -218,6 +241,10 @@ impl Config {
         let host = self.bind.first().map_or_else(|| "127.0.0.1".to_owned(), ToString::to_string);
         self.announce.clone().unwrap_or_else(|| format!("{host}:{port}"))
     }
+}
+
+fn is_missing(text: Option<&str>) -> bool {
+    text.is_none_or(str::is_empty)
 }
 
 /// Parses a size such as `100mb`. As in Redis, `k` is 1,000 and `kb` 1,024.

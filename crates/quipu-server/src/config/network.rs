@@ -1,4 +1,4 @@
-//! The settings of TLS, HTTP and the shared log.
+//! The settings of TLS, the Unix socket, HTTP and the shared log.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -60,6 +60,15 @@ impl FromStr for TlsRule {
         let found = all.into_iter().find(|rule| rule.name().eq_ignore_ascii_case(name));
         found.ok_or("argument must be one of the following: no, yes, optional")
     }
+}
+
+/// A Unix socket for clients.
+#[derive(Clone, Debug)]
+pub struct UnixSocket {
+    /// The path of the socket's file.
+    pub path: PathBuf,
+    /// The file's permissions, such as `0o770`. `None` leaves them to the umask.
+    pub mode: Option<u32>,
 }
 
 /// Addresses for HTTP.

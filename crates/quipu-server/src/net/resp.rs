@@ -186,14 +186,22 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
         let is_long = buffer.len() >= MAX_LINE;
         return if is_long { invalid("too big inline request") } else { Request::Partial(buffer.len() + 1) };
     };
-    let mut rest = buffer[..end].trim_ascii();
+    match split_args(&buffer[..end]) {
+        Some(args) => Request::Line(args, end + 1),
+        None => invalid("unbalanced quotes in request"),
+    }
+}
+
+/// Splits an inline command or a line of `redis.conf` as Redis does. Returns `None` for unbalanced quotes.
+pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let mut rest = line.trim_ascii();
     let mut args = Vec::new();
     while !rest.is_empty() {
-        let Some((arg, after)) = inline_arg(rest) else { return invalid("unbalanced quotes in request") };
+        let (arg, after) = inline_arg(rest)?;
         args.push(arg);
         rest = after.trim_ascii_start();
     }
-    Request::Line(args, end + 1)
+    Some(args)
 }
 
 /// Returns a line's first argument, which ends at a space outside quotes or at a closing quote, and the rest.

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHalf, split};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixStream, unix};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsAcceptor, TlsStream};
 
+use super::limits::set_keepalive;
 use crate::tasks::TICK;
 
 /// The first byte of every encrypted connection. No command begins with it.
@@ -22,9 +23,39 @@ const HANDSHAKE: u8 = 0x16;
 /// The timeout of the TLS handshake, and of the alert that closes a connection.
 const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A client's connection before its first byte.
+pub(crate) enum Accepted {
+    Tcp(TcpStream),
+    /// A connection to a port that accepts only TLS.
+    Tls(TcpStream),
+    Unix(UnixStream),
+}
+
+impl Accepted {
+    /// Begins the connection. With an acceptor, TCP clients can use TLS. `keepalive` is in seconds.
+    pub(crate) async fn open(
+        self,
+        acceptor: Option<TlsAcceptor>,
+        keepalive: u16,
+    ) -> io::Result<(ReadEnd, WriteEnd)> {
+        let (socket, requires_tls) = match self {
+            Self::Tcp(socket) => (socket, false),
+            Self::Tls(socket) => (socket, true),
+            Self::Unix(socket) => {
+                let (reader, writer) = socket.into_split();
+                return Ok((ReadEnd::Unix(reader), WriteEnd::Unix(writer)));
+            }
+        };
+        socket.set_nodelay(true)?;
+        set_keepalive(&socket, keepalive)?;
+        open(socket, acceptor, requires_tls).await
+    }
+}
+
 /// The receiving half.
 pub(crate) enum ReadEnd {
     Plain(OwnedReadHalf),
+    Unix(unix::OwnedReadHalf),
     Tls(ReadHalf<TlsStream<TcpStream>>, TlsSession),
     /// Nothing arrives. The other end is a part of this program.
     Quiet,
@@ -42,6 +73,7 @@ pub(crate) struct TlsSession {
 /// The sending half.
 pub(crate) enum WriteEnd {
     Plain(OwnedWriteHalf),
+    Unix(unix::OwnedWriteHalf),
     Tls(RefCell<WriteHalf<TlsStream<TcpStream>>>),
     /// The bytes stay here. The other end is a part of this program.
     Memory(RefCell<Vec<u8>>),
@@ -99,7 +131,7 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
 impl ReadEnd {
     pub(crate) const fn session(&self) -> Option<&TlsSession> {
         match self {
-            Self::Plain(_) | Self::Quiet => None,
+            Self::Plain(_) | Self::Unix(_) | Self::Quiet => None,
             Self::Tls(_, session) => Some(session),
         }
     }
@@ -114,6 +146,7 @@ impl AsyncRead for ReadEnd {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(reader) => Pin::new(reader).poll_read(cx, buffer),
+            Self::Unix(reader) => Pin::new(reader).poll_read(cx, buffer),
             Self::Tls(reader, _) => Pin::new(reader).poll_read(cx, buffer),
             Self::Quiet => Poll::Pending,
         }
@@ -126,6 +159,7 @@ impl WriteEnd {
     pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Plain(writer) => writer.try_write(bytes),
+            Self::Unix(writer) => writer.try_write(bytes),
             Self::Tls(_) if !self.is_flushed() => Err(io::ErrorKind::WouldBlock.into()),
             Self::Tls(writer) => {
                 // If not everything can be sent, the connection's task waits for room with its own waker.
@@ -146,7 +180,7 @@ impl WriteEnd {
     #[inline]
     pub(crate) fn is_flushed(&self) -> bool {
         match self {
-            Self::Plain(_) | Self::Memory(_) => true,
+            Self::Plain(_) | Self::Unix(_) | Self::Memory(_) => true,
             Self::Tls(writer) => {
                 let cx = &mut Context::from_waker(Waker::noop());
                 matches!(Pin::new(&mut *writer.borrow_mut()).poll_flush(cx), Poll::Ready(Ok(())))
@@ -158,6 +192,7 @@ impl WriteEnd {
     pub(crate) async fn writable(&self) -> io::Result<()> {
         match self {
             Self::Plain(writer) => writer.writable().await,
+            Self::Unix(writer) => writer.writable().await,
             Self::Tls(writer) => poll_fn(|cx| Pin::new(&mut *writer.borrow_mut()).poll_flush(cx)).await,
             Self::Memory(_) => Ok(()),
         }
@@ -166,6 +201,7 @@ impl WriteEnd {
     fn inner(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
         Pin::new(match self {
             Self::Plain(writer) => writer,
+            Self::Unix(writer) => writer,
             Self::Tls(writer) => writer.get_mut(),
             Self::Memory(sent) => sent.get_mut(),
         })

@@ -78,8 +78,17 @@ impl Client {
         Self {
             address: peer.to_string(),
             local: socket.local_addr().map(|local| local.to_string()).unwrap_or_default(),
-            profile: Profile { user: user.to_owned().into(), ..Profile::default() },
             ip: Some(peer.ip()),
+            ..Self::over_unix_socket("", user, now)
+        }
+    }
+
+    /// Describes a new connection to a Unix socket. As in Redis, both addresses are the path with port 0.
+    pub(crate) fn over_unix_socket(path: &str, user: &str, now: u64) -> Self {
+        Self {
+            address: format!("{path}:0"),
+            local: format!("{path}:0"),
+            profile: Profile { user: user.to_owned().into(), ..Profile::default() },
             connected_at: now,
             last_input_at: now.into(),
             ..Self::default()
@@ -213,6 +222,7 @@ impl Client {
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
             ('b', self.block() != Block::None),
+            ('U', self.ip.is_none()),
             ('e', buffers.is_protected()),
             ('T', profile.is_no_touch.get()),
         ];

@@ -159,6 +159,12 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
+    /// Registers a client of the Unix socket at `path`. Returns the error reply if there are too many.
+    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, &'static str> {
+        let client = Client::over_unix_socket(path, DEFAULT, self.now());
+        self.global.clients.admit(&self.global.config, client)
+    }
+
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
     pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {

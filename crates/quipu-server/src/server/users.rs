@@ -1,5 +1,6 @@
 //! The users of a server, which are kept in its stores, and the check of their permissions.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -123,24 +124,38 @@ impl Server {
         }
     }
 
-    /// Reads the ACL file at the start, unless the cluster knows it. A new site takes its cluster's users.
+    /// Reads the configured users at the start, unless the cluster knows them. A new site takes its cluster's.
     pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
-        let Some(path) = self.global.config.acl_file.clone() else { return Ok(()) };
-        let (text, _) = file::read(self.acl.catalog(), &path)?;
+        let (config, catalog) = (&self.global.config, self.acl.catalog());
+        let (text, users) = match &config.acl_file {
+            Some(path) => file::read(catalog, path)?,
+            None if config.users.is_empty() => return Ok(()),
+            None => (config.users.clone(), file::parse(catalog, "`user` line", &config.users)?),
+        };
         let is_done =
             |site: &Site| site.is_loading() || site.only_reads() || file::is_known(&site.store, &text);
         let is_needed = self.shards.get(range).is_some_and(|shard| !is_done(&shard.site));
-        if is_needed { self.load_users(range, &path) } else { Ok(()) }
+        if is_needed { self.replace_users(range, &text, &users) } else { Ok(()) }
     }
 
     pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
         let (text, users) = file::read(self.acl.catalog(), path)?;
+        self.replace_users(range, &text, &users)
+    }
+
+    /// Replaces all users with those that were read from `text`.
+    fn replace_users(
+        &mut self,
+        range: u16,
+        text: &str,
+        users: &BTreeMap<String, User>,
+    ) -> Result<(), String> {
         let before = Arc::clone(self.acl.users());
         let removed =
             before.iter().filter(|(name, _)| !users.contains_key(*name)).map(|(name, _)| (&**name, None));
         let kept = users.iter().map(|(name, user)| (&**name, Some(user)));
         self.store_users(range, &removed.chain(kept).collect::<Vec<_>>())?;
-        self.note_file(range, &text);
+        self.note_file(range, text);
         Ok(())
     }
 

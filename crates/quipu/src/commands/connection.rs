@@ -126,7 +126,7 @@ impl Access {
         self.call(words).map_err(|error| Exit::usage(self.problem(&error)))
     }
 
-    pub(super) fn call(&self, words: &[&str]) -> std::io::Result<Vec<String>> {
+    pub(super) fn call(&self, words: &[&str]) -> io::Result<Vec<String>> {
         if let Some(authorities) = &self.cacert {
             let identity = self.cert.as_deref().zip(self.key.as_deref());
             return self.talk(Connection::new(connect(&self.server.server, authorities, identity)?), words);
@@ -140,7 +140,7 @@ impl Access {
         &self,
         mut connection: Connection<S>,
         words: &[&str],
-    ) -> std::io::Result<Vec<String>> {
+    ) -> io::Result<Vec<String>> {
         if let Some(password) = self.server.requirepass.as_ref().filter(|password| !password.is_empty()) {
             connection.ask(&["AUTH", &self.user, password])?;
         }
@@ -148,11 +148,11 @@ impl Access {
     }
 
     /// Describes an error of the connection, or one that the server has replied with.
-    pub(super) fn problem(&self, error: &std::io::Error) -> String {
+    pub(super) fn problem(&self, error: &io::Error) -> String {
         let (server, text) = (&self.server.server, error.to_string());
         if let Some((_, cure)) = CURES.iter().find(|(part, _)| text.contains(part)) {
             format!("{server} {cure}")
-        } else if error.kind() == std::io::ErrorKind::Other {
+        } else if error.kind() == ErrorKind::Other {
             format!("{server} refuses: {text}")
         } else {
             format!("no answer from {server}: {text}")

@@ -1,36 +1,48 @@
 //! `quipu serve`: the server.
 
+mod directives;
 mod file;
 mod help;
 mod http;
+mod introduction;
 mod messages;
 mod processes;
 mod ranges;
+mod redis_flags;
+mod service;
 mod shared_log;
+mod sources;
 mod tls;
+mod tunables;
+mod values;
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
-use std::str::FromStr;
 
-use clap::{Arg, Args, CommandFactory, Parser};
+use clap::Args;
 use quipu_server::{
-    Config, Fsync, LegacyCredentials, Level, Mode, Policy, PreviousSite, Ready, SettingsFile, StartError,
-    prefix_of, serve, size,
+    Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket, serve,
 };
 
 use crate::exit::Exit;
 use crate::memory::{allocated, spawn_purger};
 use crate::terminal::say;
-use file::Line;
 use help::{EXAMPLES, LIMITS, LOGGING, NETWORK, REPLICATION, RESTORING, SECURITY, STORAGE};
 use http::HttpFlags;
+use introduction::Introduction;
 use messages::{Form, Messages};
 use ranges::{RangeFlags, check_directory};
+use redis_flags::RedisFlags;
+use service::{Permissions, ServiceFlags};
 use shared_log::LogFlags;
+use sources::Combined;
 use tls::TlsFlags;
+use tunables::TunableFlags;
+use values::{
+    Address, Given, Interfaces, Memory, PrefixMode, SiteName, first, first_list, resolve, value, values,
+};
 
 /// Run a Redis-compatible server with active-active replication.
 ///
@@ -40,9 +52,12 @@ use tls::TlsFlags;
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct ServeCommand {
-    /// Configuration file with one setting per line: a flag's name and its value, such as `port 7002`
+    /// The same as --config, as with redis-server
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Configuration file: a redis.conf, or one flag's name and its value per line, such as `port 7002`
     ///
-    /// Values may be quoted. Comments begin with `#`.
+    /// Values may be quoted. Comments begin with `#`. `include FILE` reads another file.
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
     config: Option<Given<PathBuf>>,
     #[command(flatten)]
@@ -60,6 +75,8 @@ pub struct ServeCommand {
     /// stock (a bounded, escrow counter)
     #[arg(long, conflicts_with = "beside", help_heading = RESTORING)]
     moved: bool,
+    #[command(flatten)]
+    redis: RedisFlags,
 }
 
 const PORT: u16 = 6379;
@@ -70,11 +87,17 @@ const STOPPED: &str = "stopped; all changes are on disk";
 #[derive(Args, Clone, Debug)]
 struct Settings {
     /// Port for clients and other sites [default: 6379, or the next free one]
-    #[arg(long, value_name = "PORT", env = "QUIPU_PORT", help_heading = NETWORK)]
+    #[arg(long, value_name = "PORT", env = "QUIPU_PORT", value_parser = values::port, help_heading = NETWORK)]
     port: Option<Given<u16>>,
     /// Address to listen on; repeatable [default: 127.0.0.1]
-    #[arg(long, value_name = "ADDRESS", env = "QUIPU_BIND", value_delimiter = ',', help_heading = NETWORK)]
-    bind: Vec<Given<IpAddr>>,
+    #[arg(long, value_name = "ADDRESS", env = "QUIPU_BIND", num_args = 1.., value_delimiter = ',', help_heading = NETWORK)]
+    bind: Vec<Given<Interfaces>>,
+    /// Unix socket for clients; with --port 0, the server does not listen on TCP [default: none]
+    #[arg(long, value_name = "FILE", env = "QUIPU_UNIXSOCKET", help_heading = NETWORK)]
+    unixsocket: Option<Given<PathBuf>>,
+    /// Permissions of the Unix socket in octal, such as 770 [default: by the umask]
+    #[arg(long, value_name = "MODE", env = "QUIPU_UNIXSOCKETPERM", help_heading = NETWORK)]
+    unixsocketperm: Option<Given<Permissions>>,
     /// Address at which other sites reach this one [default: the first --bind with the port]
     #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE", help_heading = NETWORK)]
     announce: Option<Given<Address>>,
@@ -109,7 +132,7 @@ struct Settings {
     data: Option<Given<PathBuf>>,
     /// When writes become durable: always (on disk before the reply), everysec, no (left to the operating system), log
     /// (in the shared log before the reply) [default: everysec]
-    #[arg(long, value_name = "WHEN", env = "QUIPU_FSYNC", help_heading = STORAGE)]
+    #[arg(long, visible_alias = "appendfsync", value_name = "WHEN", env = "QUIPU_FSYNC", help_heading = STORAGE)]
     fsync: Option<Given<Fsync>>,
     /// Maximum number of clients [default: 10000]
     #[arg(long, value_name = "N", env = "QUIPU_MAXCLIENTS", help_heading = LIMITS)]
@@ -120,8 +143,8 @@ struct Settings {
     /// Maximum number of commands per second for each client [default: no limit]
     #[arg(long, value_name = "N", env = "QUIPU_MAXCOMMANDS_PER_SECOND", help_heading = LIMITS)]
     maxcommands_per_second: Option<Given<u64>>,
-    /// Maximum memory, in megabytes or with a unit (2gb); see --maxmemory-policy [default: no limit]
-    #[arg(long, value_name = "MB", env = "QUIPU_MAXMEMORY", help_heading = LIMITS)]
+    /// Maximum memory, such as 500mb or 2gb; see --maxmemory-policy [default: no limit]
+    #[arg(long, value_name = "SIZE", env = "QUIPU_MAXMEMORY", help_heading = LIMITS)]
     maxmemory: Option<Given<Memory>>,
     /// Eviction policy at the memory limit: noeviction (refuse writes), allkeys-lru, allkeys-lfu, allkeys-random,
     /// volatile-lru, volatile-lfu, volatile-random, volatile-ttl [default: noeviction]
@@ -133,6 +156,8 @@ struct Settings {
     /// How long the idempotency IDs of QUIPU.INCRBY are remembered, in seconds [default: 86400, a day]
     #[arg(long, value_name = "SECONDS", env = "QUIPU_REMEMBER_IDS", help_heading = LIMITS)]
     remember_ids: Option<Given<u32>>,
+    #[command(flatten)]
+    tunables: TunableFlags,
     /// Password that clients must send with AUTH
     #[arg(
         long,
@@ -160,119 +185,30 @@ struct Settings {
     /// terminal]
     #[arg(long, value_name = "FORMAT", env = "QUIPU_LOG_FORMAT", help_heading = LOGGING)]
     log_format: Option<Given<Form>>,
-}
-
-/// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
-/// if they have no value.
-#[derive(Clone, Debug)]
-struct Given<T>(Option<T>);
-
-impl<T: FromStr> FromStr for Given<T> {
-    type Err = T::Err;
-
-    fn from_str(text: &str) -> Result<Self, T::Err> {
-        if text.is_empty() { Ok(Self(None)) } else { text.parse().map(|value| Self(Some(value))) }
-    }
-}
-
-/// The name of a site. Lists of sites have a line for each.
-#[derive(Clone, Debug)]
-struct SiteName(String);
-
-impl FromStr for SiteName {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.contains(char::is_control) {
-            return Err("a site name must not contain line breaks, tabs or other control characters");
-        }
-        Ok(Self(text.to_owned()))
-    }
-}
-
-/// A host with a port.
-#[derive(Clone, Debug)]
-struct Address(String);
-
-impl FromStr for Address {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (host, port) = text.rsplit_once(':').unwrap_or_default();
-        let is_valid = !host.is_empty() && port.parse::<u16>().is_ok();
-        if is_valid { Ok(Self(text.to_owned())) } else { Err("expected HOST:PORT, such as 127.0.0.1:6379") }
-    }
-}
-
-/// The consistency mode of a key prefix, or of all keys.
-#[derive(Clone, Debug)]
-struct PrefixMode(Vec<u8>, Mode);
-
-impl FromStr for PrefixMode {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (prefix, mode) = text.rsplit_once('=').unwrap_or(("", text));
-        let mode = mode
-            .trim()
-            .parse()
-            .map_err(|_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local")?;
-        Ok(Self(prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
-    }
-}
-
-/// A size in bytes. A number without a unit counts megabytes.
-#[derive(Clone, Copy, Debug)]
-struct Memory(u64);
-
-impl FromStr for Memory {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let has_unit = !text.ends_with(|last: char| last.is_ascii_digit());
-        let bytes = if has_unit { size(text) } else { size(&format!("{text}mb")) };
-        bytes.map(Self).ok_or("expected a number of megabytes, or a size with a unit, such as 500mb or 2gb")
-    }
-}
-
-/// Names and values of settings.
-type Named = Vec<(String, String)>;
-
-/// Reads the settings of a file as if they were flags.
-#[derive(Debug, Parser)]
-struct FromFile {
     #[command(flatten)]
-    settings: Settings,
+    service: ServiceFlags,
 }
 
 impl ServeCommand {
     pub(crate) fn run(self) -> Result<ExitCode, Exit> {
-        let mut settings = self.settings.clone();
-        let config = match value(self.config) {
-            Some(path) => {
-                let (others, legacy, more) = read(&path)?;
-                let is_set =
-                    |given: &Option<Given<String>>| given.as_ref().is_some_and(|given| given.0.is_some());
-                let legacy = LegacyCredentials {
-                    password: legacy.password.filter(|_| !is_set(&self.settings.requirepass)),
-                    secret: legacy.secret.filter(|_| !is_set(&self.settings.secret)),
-                };
-                settings = settings.or(others);
-                let file = Some(SettingsFile { path, write: file::write });
-                Config { legacy, file, more, ..settings.clone().config() }
-            }
-            None => settings.clone().config(),
-        };
+        let file = self.file.or_else(|| value(self.config));
+        let Combined { settings, config, warnings } = sources::combine(self.settings, self.redis, file)?;
         settings.log.check()?;
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
         messages.check().map_err(Exit::usage)?;
+        if !ranges::is_child() {
+            messages.write(Level::Warning, &warnings.join("\n"));
+        }
+        let service = Rc::new(settings.service.service());
         let plan = settings.ranges.plan(&config)?;
         check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
         let is_one_of_several = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
         let config = match plan {
             None => config,
             Some(plan) => {
-                let Some(place) = plan.place()? else { return processes::run(&config, &plan, &messages) };
+                let Some(place) = plan.place()? else {
+                    return processes::run(&config, &plan, &messages, &service);
+                };
                 if is_one_of_several {
                     processes::end_with_parent();
                     messages.name(&format!("process {place}: "));
@@ -289,11 +225,14 @@ impl ServeCommand {
         let config = Config { alone: self.alone, has_moved: self.moved, previous_site, ..config };
         let (at_start, later) = (Rc::clone(&messages), Rc::clone(&messages));
         let (level, introduction) = (config.level, Introduction::of(&config));
+        let running = Rc::clone(&service);
         let ready = move |ready: &Ready| {
             ready.notes.iter().for_each(|note| at_start.write(Level::Warning, note));
             if is_one_of_several {
-                say(processes::READY);
-            } else if level <= Level::Notice {
+                return say(processes::READY);
+            }
+            running.report_ready(&at_start);
+            if level <= Level::Notice {
                 at_start.write(Level::Notice, &introduction.text(ready));
             }
         };
@@ -309,101 +248,6 @@ impl ServeCommand {
     }
 }
 
-/// The parts of the first message that depend on the settings.
-struct Introduction {
-    host: String,
-    data: PathBuf,
-    fsync: Fsync,
-    peers: Vec<String>,
-    /// The flag with which others join.
-    joins: &'static str,
-    login: &'static str,
-    example: &'static str,
-    /// The line about encrypted connections, and the options with which `redis-cli` needs them.
-    tls: (String, &'static str),
-}
-
-impl Introduction {
-    fn of(config: &Config) -> Self {
-        Self {
-            host: config.bind.first().map_or_else(String::new, ToString::to_string),
-            data: config.data.clone(),
-            fsync: config.fsync,
-            peers: config.peers.clone(),
-            joins: if config.shared_log.is_some() || config.ranges.is_some() {
-                "the same --shared-log"
-            } else {
-                "--peer"
-            },
-            login: if config.password.is_some() { " -a PASSWORD" } else { "" },
-            example: if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
-                "GET likes:42"
-            } else if config.ranges.is_some() {
-                "-c INCR likes:42"
-            } else {
-                "INCR likes:42"
-            },
-            tls: tls::hints(&config.tls, config.has_only_tls()),
-        }
-    }
-
-    fn text(&self, Ready { site, port, others, http, .. }: &Ready) -> String {
-        let Self { host, data, fsync, peers, joins, login, example, tls: (encrypted, tls) } = self;
-        let peers = if others.is_empty() { peers } else { others };
-        let peers =
-            if peers.is_empty() { format!("none yet; others join with {joins}") } else { peers.join(", ") };
-        let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
-        let option = if *port == PORT { String::new() } else { format!(" -p {port}") };
-        format!(
-            "site {site} listens on {host}:{port}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
-            data.display()
-        )
-    }
-}
-
-/// Reads the settings of a file, the texts after `requirepass` and `secret` as releases with format 4 read them, and further
-/// settings, which have no flags.
-fn read(path: &Path) -> Result<(Settings, LegacyCredentials, Named), Exit> {
-    let command = FromFile::command();
-    let names: Vec<_> =
-        command.get_arguments().filter_map(Arg::get_long_and_visible_aliases).flatten().collect();
-    let is_flag = |line: &Line| names.contains(&line.name.as_str());
-    let (lines, more): (Vec<_>, Vec<_>) = file::read(path)?.into_iter().partition(is_flag);
-    let more = more.into_iter().map(|line| (line.name, line.value)).collect();
-    let flags = lines.iter().map(|Line { name, value, .. }| format!("--{name}={value}"));
-    let parsed = FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags));
-    let problem =
-        |error: clap::Error| error.to_string().lines().next().unwrap_or_default().replace("error: ", "");
-    let settings = parsed
-        .map(|parsed| parsed.settings)
-        .map_err(|error| Exit::usage(format!("`{}`: {}", path.display(), problem(error))))?;
-    let written = |wanted: &str| {
-        let line = lines
-            .iter()
-            .find(|line| line.name == wanted && !line.value.is_empty() && line.value != line.written)?;
-        Some(line.written.clone())
-    };
-    Ok((settings, LegacyCredentials { password: written("requirepass"), secret: written("secret") }, more))
-}
-
-/// Returns the first value that is set.
-fn first<T>(one: Option<Given<T>>, other: Option<Given<T>>) -> Option<Given<T>> {
-    one.filter(|given| given.0.is_some()).or(other)
-}
-
-/// Returns the first list that is not empty.
-fn first_list<T>(one: Vec<Given<T>>, other: Vec<Given<T>>) -> Vec<Given<T>> {
-    if one.iter().any(|given| given.0.is_some()) { one } else { other }
-}
-
-fn value<T>(given: Option<Given<T>>) -> Option<T> {
-    given.and_then(|given| given.0)
-}
-
-fn values<T>(given: Vec<Given<T>>) -> Vec<T> {
-    given.into_iter().filter_map(|given| given.0).collect()
-}
-
 impl Settings {
     /// Returns these settings, with the missing ones taken from `other`.
     fn or(self, other: Self) -> Self {
@@ -411,6 +255,10 @@ impl Settings {
             site: first(self.site, other.site),
             port: first(self.port, other.port),
             bind: first_list(self.bind, other.bind),
+            unixsocket: first(self.unixsocket, other.unixsocket),
+            unixsocketperm: first(self.unixsocketperm, other.unixsocketperm),
+            tunables: self.tunables.or(other.tunables),
+            service: self.service.or(other.service),
             data: first(self.data, other.data),
             peer: first_list(self.peer, other.peer),
             consistency: first_list(self.consistency, other.consistency),
@@ -436,13 +284,26 @@ impl Settings {
         }
     }
 
+    /// Makes the relative paths of Redis's settings start in `dir`, which is Redis's working directory.
+    fn resolve_paths(&mut self, dir: &Path) {
+        for path in [&mut self.unixsocket, &mut self.aclfile, &mut self.logfile] {
+            resolve(path, dir);
+        }
+        self.tls.resolve_paths(dir);
+        self.service.resolve_paths(dir);
+    }
+
     fn config(self) -> Config {
-        let (port, bind) = (value(self.port), values(self.bind));
+        let port = value(self.port);
+        let bind: Vec<_> = values(self.bind).into_iter().flat_map(|interfaces| interfaces.0).collect();
+        // As in Redis, 0 leaves the permissions to the umask.
+        let mode = value(self.unixsocketperm).map(|permissions| permissions.0).filter(|mode| *mode != 0);
         Config {
             site: value(self.site).map(|name| name.0),
             bind: if bind.is_empty() { vec![Ipv4Addr::LOCALHOST.into()] } else { bind },
             port: port.unwrap_or(PORT),
             or_next_port: port.is_none(),
+            unix_socket: value(self.unixsocket).map(|path| UnixSocket { path, mode }),
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
             peers: values(self.peer).into_iter().map(|address| address.0).collect(),
             modes: values(self.consistency)
@@ -455,11 +316,12 @@ impl Settings {
             fsync: value(self.fsync).unwrap_or(Fsync::Everysec),
             password: value(self.requirepass),
             acl_file: value(self.aclfile),
+            users: String::new(),
             secret: value(self.secret),
             max_clients: value(self.maxclients).unwrap_or(10_000),
             max_clients_per_address: value(self.maxclients_per_address).unwrap_or(0),
             max_commands: value(self.maxcommands_per_second).unwrap_or(0),
-            max_memory: value(self.maxmemory).map_or(0, |memory| memory.0),
+            max_memory: value(self.maxmemory).map_or(0, Memory::bytes),
             policy: value(self.maxmemory_policy).unwrap_or_default(),
             samples: value(self.maxmemory_samples).unwrap_or(5),
             remember_ids: value(self.remember_ids).unwrap_or(24 * 3600).into(),
@@ -472,7 +334,7 @@ impl Settings {
             http: self.http.settings(),
             level: value(self.loglevel).unwrap_or_default(),
             file: None,
-            more: Vec::new(),
+            more: self.tunables.settings(),
         }
     }
 }

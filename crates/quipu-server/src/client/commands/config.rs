@@ -1,6 +1,6 @@
 //! `CONFIG`: reads and changes settings.
 
-use super::settings::{names, read, write};
+use super::settings::{is_ignored_setting, read, setting_names, write};
 use super::{OK, Response, Result, text};
 use crate::client::session::Session;
 use crate::error::StartError;
@@ -11,7 +11,9 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
     let is_wanted = |name: &&str| {
         patterns.iter().any(|pattern| quipu_store::fits(&pattern.to_ascii_lowercase(), name.as_bytes()))
     };
-    Ok(Response::map(names().filter(is_wanted).map(|name| (name, read(server, name).unwrap_or_default()))))
+    Ok(Response::map(
+        setting_names().filter(is_wanted).map(|name| (name, read(server, name).unwrap_or_default())),
+    ))
 }
 
 /// Changes all settings or none.
@@ -24,7 +26,12 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
         }
         return Err(error.into());
     }
-    server.tunables.changed.extend(before.into_iter().map(|(name, _)| name));
+    for (name, old) in before {
+        if is_ignored_setting(&name) && read(server, &name) != Some(old) {
+            server.global.logger.notice(format!("the setting `{name}` has no effect on this server"));
+        }
+        server.tunables.changed.insert(name);
+    }
     OK
 }
 

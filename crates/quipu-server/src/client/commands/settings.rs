@@ -185,6 +185,8 @@ const SETTINGS: &[Setting] = &[
     setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
         number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
     }),
+    fixed("unixsocket", |server| shown(server.global.config.unix_socket.as_ref().map(|socket| &socket.path))),
+    fixed("unixsocketperm", |server| format!("{:o}", server.global.config.unix_socket.as_ref().and_then(|socket| socket.mode).unwrap_or(0))),
 ];
 
 /// Redis's settings that have no effect here, with defaults. Changes are stored, as tools read them back.
@@ -232,8 +234,15 @@ const TUNING: &[(&str, &str)] = &[
     ("zset-max-ziplist-value", "64"),
 ];
 
-pub(super) fn names() -> impl Iterator<Item = &'static str> {
+/// Returns the names of all settings of `CONFIG GET`.
+pub fn setting_names() -> impl Iterator<Item = &'static str> {
     SETTINGS.iter().map(|setting| setting.name).chain(TUNING.iter().map(|(name, _)| *name))
+}
+
+/// Returns true for a setting that is stored for `CONFIG GET`, and has no effect.
+pub fn is_ignored_setting(name: &str) -> bool {
+    // `REPLICAOF` reads the login.
+    TUNING.iter().any(|(known, _)| *known == name) && !name.starts_with("master")
 }
 
 pub(super) fn read(server: &Server, name: &str) -> Option<String> {
@@ -264,11 +273,7 @@ fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), &'s
     } else if is_number(default) && !is_number(value) {
         return Err("argument couldn't be parsed into an integer");
     }
-    let old = server.tunables.ignored.insert(name.to_owned(), value.to_owned());
-    // Only `REPLICAOF` reads the login.
-    if value != *default && !name.starts_with("master") && old.is_none_or(|old| old != value) {
-        server.global.logger.log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
-    }
+    server.tunables.ignored.insert(name.to_owned(), value.to_owned());
     Ok(())
 }
 

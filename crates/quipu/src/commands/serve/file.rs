@@ -1,36 +1,158 @@
-//! The file of settings, as people write such files.
+//! The syntax of the configuration file: that of `redis.conf`, and what else people write in such files.
+//!
+//! Beyond Redis's syntax, `=` or `:` can follow a name, and a comment can follow a value. Where that changes
+//! the meaning of a password, [`Line::ambiguity`] reports it.
 
+use std::fmt::Display;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use quipu_server::{fits, split_args};
+
+use super::directives::canonical;
 use crate::commands::read_text;
 use crate::exit::Exit;
 
 /// Settings with several values, which may be separated by spaces.
 const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
 
-/// One line of the file.
-#[derive(Debug, PartialEq, Eq)]
+/// Settings whose values can be any text, and are never shown.
+const CREDENTIALS: [&str; 4] = ["masterauth", "masteruser", "requirepass", "secret"];
+
+/// The maximum depth of `include`.
+const MAX_DEPTH: usize = 16;
+
+/// A line that sets something, or a flag with one of Redis's directives.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) name: String,
     pub(super) value: String,
     /// The rest of the line with quotes and comment.
     pub(super) written: String,
+    /// The file. `None` for a flag.
+    pub(super) file: Option<PathBuf>,
+    number: usize,
+    /// The value as Redis reads it, if Redis finds the name and exactly one argument.
+    in_redis: Option<Vec<u8>>,
 }
 
-/// Reads the lines of a file that set something.
+impl Line {
+    pub(super) fn of_flag(name: &str, words: &[&str]) -> Self {
+        Self { name: name.to_owned(), value: words.join(" "), ..Self::default() }
+    }
+
+    /// Returns the same line with another name and value.
+    pub(super) fn with(&self, name: &str, value: String) -> Self {
+        Self { name: name.to_owned(), value, ..self.clone() }
+    }
+
+    /// Returns the file and the line's number, or the flag.
+    pub(super) fn origin(&self) -> String {
+        match &self.file {
+            Some(file) => format!("`{}`, line {}", file.display(), self.number),
+            None => format!("--{}", self.name),
+        }
+    }
+
+    pub(super) fn error(&self, problem: impl Display) -> Exit {
+        Exit::usage(format!("{}: {problem}", self.origin()))
+    }
+
+    /// Returns a warning if Redis reads another password. Fails if there would be none here.
+    pub(super) fn ambiguity(&self) -> Result<Option<String>, Exit> {
+        let name = &self.name;
+        let is_other =
+            |value: &&[u8]| *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#");
+        let in_redis = self.in_redis.as_deref().filter(is_other);
+        let Some(in_redis) = in_redis.filter(|_| CREDENTIALS.contains(&canonical(name))) else {
+            return Ok(None);
+        };
+        if self.value.is_empty() && in_redis.starts_with(b"#") {
+            return Err(self.error(format!(
+                "the text after `{name}` is a value for Redis, and a comment here: put it in quotes, or write `{name} \"\"` for none"
+            )));
+        }
+        let difference = match in_redis {
+            [b'=', ..] => "the `=` at the start is not part of the value",
+            _ if self.written.contains('\\') => "a backslash only keeps the next character",
+            _ => "quotes count only around the whole value, and curved quotes count too",
+        };
+        let cure = "write the exact value in single quotes";
+        Ok(Some(format!("{}: Redis reads `{name}` differently; here {difference}: {cure}", self.origin())))
+    }
+}
+
+/// Reads the lines of a file that set something, and those of the files that it includes.
 pub(super) fn read(path: &Path) -> Result<Vec<Line>, Exit> {
+    with_includes(lines_of(path)?)
+}
+
+/// Replaces each `include` with the lines of its files.
+pub(super) fn with_includes(lines: Vec<Line>) -> Result<Vec<Line>, Exit> {
+    let mut all = Vec::new();
+    expand(lines, MAX_DEPTH, &mut all)?;
+    Ok(all)
+}
+
+fn expand(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exit> {
+    for line in lines {
+        if line.name != "include" {
+            all.push(line);
+            continue;
+        }
+        let depth = depth.checked_sub(1).ok_or_else(|| line.error("files include each other in a cycle"))?;
+        // Redis changes its working directory as soon as it reads `dir`.
+        let dir = all.iter().rfind(|line| line.name == "dir").map_or("", |line| &line.value);
+        for path in matching(&Path::new(dir).join(&line.value)) {
+            if let Err(error) = fs::metadata(&path) {
+                return Err(line.error(format!("cannot include `{}`: {error}", path.display())));
+            }
+            expand(lines_of(&path)?, depth, all)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the paths that match a pattern such as `conf.d/*.conf`, in alphabetical order.
+fn matching(pattern: &Path) -> Vec<PathBuf> {
+    pattern.iter().fold(vec![PathBuf::new()], |parents, part| {
+        let glob = part.as_bytes();
+        if !glob.iter().any(|byte| b"*?[".contains(byte)) {
+            return parents.iter().map(|parent| parent.join(part)).collect();
+        }
+        let is_wanted = |name: &[u8]| fits(glob, name) && name.starts_with(b".") == glob.starts_with(b".");
+        let mut paths = Vec::new();
+        for parent in parents {
+            let names = fs::read_dir(Path::new(".").join(&parent)).into_iter().flatten().flatten();
+            for name in names.map(|file| file.file_name()).filter(|name| is_wanted(name.as_bytes())) {
+                let path = parent.join(name);
+                paths.insert(paths.partition_point(|earlier| *earlier < path), path);
+            }
+        }
+        paths
+    })
+}
+
+fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
     let text = read_text(path)?;
-    let lines = (1..).zip(text.lines()).map(|(number, line)| {
-        parse(line).map_err(|problem| Exit::usage(format!("`{}`, line {number}: {problem}", path.display())))
+    let lines = (1..).zip(text.lines()).map(|(number, text)| {
+        let file = Some(path.to_owned());
+        match parse(text) {
+            Ok(line) => Ok(line.map(|line| Line { file, number, ..line })),
+            Err(problem) => Err(Line { file, number, ..Line::default() }.error(problem)),
+        }
     });
     lines.filter_map(Result::transpose).collect()
 }
 
 /// Changes settings in a file. Its other lines and all comments stay.
 pub(super) fn write(path: &Path, settings: &[(String, String)]) -> io::Result<()> {
+    if let Some((name, _)) = settings.iter().find(|(_, value)| value.contains(['\n', '\r'])) {
+        return Err(io::Error::other(format!("the value of {name} has a line break")));
+    }
     let path = fs::canonicalize(path)?;
     let text = changed(&fs::read_to_string(&path)?, settings);
     let new = path.with_extension("new");
@@ -42,24 +164,25 @@ pub(super) fn write(path: &Path, settings: &[(String, String)]) -> io::Result<()
     fs::rename(new, path)
 }
 
+/// Changes the last line of each setting, or appends one if an included file could override that line.
 fn changed(text: &str, settings: &[(String, String)]) -> String {
-    let mut left: Vec<_> = settings.iter().map(|(name, value)| (name, in_bytes(name, value))).collect();
-    let mut lines = Vec::new();
-    for line in text.lines() {
-        let old = parse(line).ok().flatten();
-        let at = old.as_ref().and_then(|old| left.iter().position(|(name, _)| **name == old.name));
-        lines.push(match (old, at.map(|at| left.remove(at))) {
-            (Some(old), Some((name, value))) if old.value != value => {
-                format!("{name} {}{}", quoted(&value), comment(line, &old.value))
-            }
-            _ => line.to_owned(),
-        });
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let parsed: Vec<_> = text.lines().map(|line| parse(line).ok().flatten()).collect();
+    for (name, value) in settings {
+        let value = in_bytes(name, value);
+        let latest = parsed.iter().enumerate().rev().filter_map(|(at, line)| Some((at, line.as_ref()?)));
+        let mut latest = latest.take_while(|(_, line)| line.name != "include");
+        let new = format!("{name} {}", quoted(&value));
+        match latest.find(|(_, line)| canonical(&line.name) == canonical(name)) {
+            Some((_, old)) if old.value == value => {}
+            Some((at, old)) => lines[at] = new + comment(&lines[at], &old.value),
+            None => lines.push(new),
+        }
     }
-    lines.extend(left.iter().map(|(name, value)| format!("{name} {}", quoted(value))));
     lines.join("\n") + "\n"
 }
 
-/// Returns a value with its unit. In this file, a size without one counts megabytes.
+/// Returns a value with its unit. In this file, a small size without one counts megabytes.
 fn in_bytes(name: &str, value: &str) -> String {
     if name == "maxmemory" { format!("{value}b") } else { value.to_owned() }
 }
@@ -81,7 +204,8 @@ fn comment<'a>(line: &'a str, value: &str) -> &'a str {
 
 /// Parses a line such as `port 7002`, `port = 7002` or `secret "one # two"  # comment`. Returns `None` for an empty line.
 fn parse(line: &str) -> Result<Option<Line>, &'static str> {
-    let line = line.trim();
+    // Concatenated files can have a byte order mark in any line.
+    let line = line.trim_start_matches('\u{feff}').trim();
     if line.is_empty() || line.starts_with(['#', ';']) {
         return Ok(None);
     }
@@ -93,14 +217,28 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
     // A colon between spaces separates, too. Others belong to the value, as in `bind ::1`.
     let after_colon = written.strip_prefix(':').filter(|rest| rest.starts_with(char::is_whitespace));
     let text = after_colon.map_or(&*written, str::trim_start);
-    let value = if LISTS.contains(&name.as_str()) {
+    let words = split_args(line.as_bytes()).unwrap_or_default();
+    let args = words
+        .split_first()
+        .filter(|(first, _)| first.eq_ignore_ascii_case(name.as_bytes()))
+        .map(|(_, args)| args);
+    let in_redis = args.filter(|args| args.len() == 1).map(|args| args[0].clone());
+    let joined = || String::from_utf8(args?.join(&b' ')).ok();
+    let value = if name == "user" {
+        // The hash of a password begins with `#`.
+        let is_whole = |word: &Vec<u8>| !word.iter().any(u8::is_ascii_whitespace);
+        let rules = joined().filter(|_| words.iter().all(is_whole));
+        rules.ok_or("expected `user NAME RULE ...`, without spaces inside a rule")?
+    } else if LISTS.contains(&name.as_str()) {
         list(&plain(text))
     } else if text.starts_with(|first| closing(first).is_some()) {
-        unquote(text)?
+        unquote(text).or_else(|problem| {
+            joined().filter(|_| in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name))).ok_or(problem)
+        })?
     } else {
         plain(text)
     };
-    Ok(Some(Line { name, value, written }))
+    Ok(Some(Line { name, value, written, in_redis, ..Line::default() }))
 }
 
 /// Returns the quotes that can end a text after this one. Word processors write the curved ones.
@@ -172,6 +310,35 @@ mod tests {
     }
 
     #[test]
+    fn a_changed_setting_is_written_where_it_counts() {
+        let settings = [("hz", "5"), ("masterauth", "new"), ("timeout", "9")];
+        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let new = changed("timeout 1\ninclude more.conf\nhz 1\nhz 2\nprimaryauth old\n", &settings);
+        assert_eq!(new, "timeout 1\ninclude more.conf\nhz 1\nhz 5\nmasterauth new\ntimeout 9\n");
+    }
+
+    /// Either Redis rejects a line, or both read the same password, or there is a message.
+    #[test]
+    fn no_password_is_misread_silently() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let parts = ["a", "n", "x41", " ", "#", "=", ":", "\"", "'", "\\", "“", "”", "\t", ";"];
+        for _ in 0..20_000 {
+            let text: String = (0..random.usize(1..7)).map(|_| parts[random.usize(..parts.len())]).collect();
+            let Ok(Some(line)) = parse(&format!("requirepass {text}")) else { continue };
+            let Some([in_redis]) = split_args(text.as_bytes()).and_then(|args| <[_; 1]>::try_from(args).ok())
+            else {
+                continue;
+            };
+            let is_separator = matches!(&*in_redis, b"=" | b":" | b"#");
+            assert!(
+                in_redis == line.value.as_bytes() || is_separator || line.ambiguity() != Ok(None),
+                "{text}"
+            );
+            assert_eq!(parsed(&format!("requirepass {}", quoted(&text))).1, text);
+        }
+    }
+
+    #[test]
     fn lines_are_read_as_people_write_them() {
         for (line, name, value) in [
             ("port 7002", "port", "7002"),
@@ -186,6 +353,9 @@ mod tests {
             ("requirepass a#b=c d", "requirepass", "a#b=c d"),
             (r#"requirepass "s3 # \"cret\"" # comment"#, "requirepass", r#"s3 # "cret""#),
             (r"secret 'back\slash'", "secret", r"back\slash"),
+            (r"secret 'it\'s'", "secret", "it's"),
+            ("save \"60\" \"1\"", "save", "60 1"),
+            ("user ann on #5e88 \"~*\"", "user", "ann on #5e88 ~*"),
             ("secret \"\"", "secret", ""),
             ("secret “one two”  # curved", "secret", "one two"),
             ("bind 127.0.0.1 ::1", "bind", "127.0.0.1,::1"),

@@ -53,8 +53,9 @@ impl Messages {
     }
 
     /// Checks that the file can be written.
-    pub(super) fn check(&self) -> io::Result<()> {
-        self.file.as_deref().map_or(Ok(()), |path| append(path, ""))
+    pub(super) fn check(&self) -> Result<(), String> {
+        let Some(path) = &self.file else { return Ok(()) };
+        append(path, "").map_err(|error| format!("cannot write the logfile `{}`: {error}", path.display()))
     }
 
     /// Writes a message. Each of its lines is one entry.

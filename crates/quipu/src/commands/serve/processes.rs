@@ -13,6 +13,7 @@ use signal_hook::iterator::Signals;
 use super::STOPPED;
 use super::messages::Messages;
 use super::ranges::{OWN, Plan};
+use super::service::Service;
 use crate::exit::Exit;
 
 /// Time before a process that has ended is started again.
@@ -59,7 +60,12 @@ pub(super) fn end_with_parent() {
 
 /// Starts the processes, and watches them until all have ended.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
-pub(super) fn run(config: &Config, plan: &Plan, messages: &Messages) -> Result<ExitCode, Exit> {
+pub(super) fn run(
+    config: &Config,
+    plan: &Plan,
+    messages: &Messages,
+    service: &Service,
+) -> Result<ExitCode, Exit> {
     let mut signals = Signals::new([SIGCHLD, SIGINT, SIGTERM]).map_err(Exit::crash)?;
     let mut processes = Vec::new();
     for place in 0..plan.processes.len() {
@@ -75,6 +81,7 @@ pub(super) fn run(config: &Config, plan: &Plan, messages: &Messages) -> Result<E
         // The process has told its reason.
         return Ok(end_all(processes));
     }
+    service.report_ready(messages);
     if config.level <= Level::Notice {
         messages.write(Level::Notice, &introduction(config, plan));
     }

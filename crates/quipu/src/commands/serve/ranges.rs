@@ -17,6 +17,11 @@ const MOST: u16 = 1000;
 /// The variable with the number of a process that this program has started.
 pub(super) const OWN: &str = "QUIPU_PROCESS";
 
+/// Returns true in a process that this program has started.
+pub(super) fn is_child() -> bool {
+    std::env::var_os(OWN).is_some()
+}
+
 #[derive(Args, Clone, Debug)]
 pub(super) struct RangeFlags {
     /// Number of server processes on this machine, each with its own port and share of the keys; clients must support
@@ -103,6 +108,9 @@ impl RangeFlags {
         }
         if usize::from(cores) > held.len() {
             return refuse(&format!("--cores: {} ranges can use at most as many processes", held.len()));
+        }
+        if cores > 1 && config.unix_socket.is_some() {
+            return refuse("several processes cannot share a Unix socket: omit --cores or --unixsocket");
         }
         if cores > 1 && config.port == 0 && !config.has_only_tls() {
             return refuse("the processes use consecutive ports: give the first one with --port");

@@ -7,6 +7,7 @@ use clap::Args;
 use quipu_server::SharedLog;
 
 use super::help::REPLICATION;
+use super::values::YesNo;
 use super::{Given, first, value};
 use crate::exit::Exit;
 
@@ -43,22 +44,6 @@ pub(super) struct LogFlags {
         help_heading = REPLICATION
     )]
     read_only: Option<Given<YesNo>>,
-}
-
-/// A setting that is on or off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct YesNo(bool);
-
-impl FromStr for YesNo {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text {
-            "yes" => Ok(Self(true)),
-            "no" => Ok(Self(false)),
-            _ => Err("expected yes or no"),
-        }
-    }
 }
 
 /// The address of a log.

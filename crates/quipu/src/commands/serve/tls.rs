@@ -1,18 +1,18 @@
 //! Flags for encrypted connections, with the names of Redis.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quipu_server::{Tls, TlsRule};
 
 use super::help::SECURITY;
-use super::{Given, first, value};
+use super::{Given, first, resolve, value, values};
 
 #[derive(Args, Clone, Debug)]
 #[expect(clippy::struct_field_names, reason = "these are the names of the flags")]
 pub(super) struct TlsFlags {
     /// Port that accepts only TLS; with --port 0, the only port. Without this flag, --port also accepts TLS
-    #[arg(long, value_name = "PORT", env = "QUIPU_TLS_PORT", help_heading = SECURITY)]
+    #[arg(long, value_name = "PORT", env = "QUIPU_TLS_PORT", value_parser = values::port, help_heading = SECURITY)]
     tls_port: Option<Given<u16>>,
     /// Server certificate, in PEM format
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_CERT_FILE", help_heading = SECURITY)]
@@ -41,6 +41,12 @@ impl TlsFlags {
             tls_ca_cert_file: first(self.tls_ca_cert_file, other.tls_ca_cert_file),
             tls_auth_clients: first(self.tls_auth_clients, other.tls_auth_clients),
             tls_cluster: first(self.tls_cluster, other.tls_cluster),
+        }
+    }
+
+    pub(super) fn resolve_paths(&mut self, dir: &Path) {
+        for path in [&mut self.tls_cert_file, &mut self.tls_key_file, &mut self.tls_ca_cert_file] {
+            resolve(path, dir);
         }
     }
 

@@ -1,0 +1,66 @@
+//! The first message of a server: where it listens, and how to try it.
+
+use std::path::PathBuf;
+
+use quipu_server::{Config, Fsync, Ready};
+
+use super::{PORT, tls};
+
+/// The parts of the first message that depend on the settings.
+pub(super) struct Introduction {
+    host: String,
+    socket: Option<PathBuf>,
+    data: PathBuf,
+    fsync: Fsync,
+    peers: Vec<String>,
+    /// The flag with which others join.
+    joins: &'static str,
+    login: &'static str,
+    example: &'static str,
+    /// The line about encrypted connections, and the options with which `redis-cli` needs them.
+    tls: (String, &'static str),
+}
+
+impl Introduction {
+    pub(super) fn of(config: &Config) -> Self {
+        Self {
+            host: config.bind.first().map_or_else(String::new, ToString::to_string),
+            socket: config.unix_socket.as_ref().map(|socket| socket.path.clone()),
+            data: config.data.clone(),
+            fsync: config.fsync,
+            peers: config.peers.clone(),
+            joins: if config.shared_log.is_some() || config.ranges.is_some() {
+                "the same --shared-log"
+            } else {
+                "--peer"
+            },
+            login: if config.password.is_some() { " -a PASSWORD" } else { "" },
+            example: if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
+                "GET likes:42"
+            } else if config.ranges.is_some() {
+                "-c INCR likes:42"
+            } else {
+                "INCR likes:42"
+            },
+            tls: tls::hints(&config.tls, config.has_only_tls()),
+        }
+    }
+
+    pub(super) fn text(&self, Ready { site, port, others, http, .. }: &Ready) -> String {
+        let Self { host, socket, data, fsync, peers, joins, login, example, tls: (encrypted, tls) } = self;
+        let peers = if others.is_empty() { peers } else { others };
+        let peers =
+            if peers.is_empty() { format!("none yet; others join with {joins}") } else { peers.join(", ") };
+        let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
+        let option = if *port == PORT { String::new() } else { format!(" -p {port}") };
+        let (place, option) = match socket.as_ref().map(|path| path.display()) {
+            Some(path) if *port == 0 => (path.to_string(), format!(" -s {path}")),
+            Some(path) => (format!("{host}:{port}\nsocket {path}"), option),
+            None => (format!("{host}:{port}"), option),
+        };
+        format!(
+            "site {site} listens on {place}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
+            data.display()
+        )
+    }
+}

@@ -1,0 +1,215 @@
+//! The sources of settings, in the order of their precedence: flags, the environment, and the file.
+
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use clap::{ArgAction, CommandFactory, Parser};
+use quipu_server::{Config, LegacyCredentials, SettingsFile};
+
+use super::Settings;
+use super::directives::{self, Treatment};
+use super::file::{self, Line};
+use super::redis_flags::RedisFlags;
+use super::values::{Given, Memory, value};
+use crate::exit::Exit;
+
+/// The settings of all sources.
+pub(super) struct Combined {
+    pub(super) settings: Settings,
+    pub(super) config: Config,
+    /// Messages about ambiguous and ignored settings.
+    pub(super) warnings: Vec<String>,
+}
+
+/// Combines the flags and the environment with Redis's flags and the file.
+pub(super) fn combine(
+    mut flags: Settings,
+    redis: RedisFlags,
+    path: Option<PathBuf>,
+) -> Result<Combined, Exit> {
+    let flag_dir = last(&redis.lines, "dir").map(PathBuf::from);
+    let mut lines = path.as_deref().map(file::read).transpose()?.unwrap_or_default();
+    lines.extend(file::with_includes(redis.lines)?);
+    let mut sorted = Sorted::of(&lines)?;
+    let mut others = sorted.settings()?;
+    if let Some(dir) = last(&lines, "dir").map(Path::new) {
+        others.resolve_paths(dir);
+        if flag_dir.is_some() {
+            flags.resolve_paths(dir);
+            // The flag precedes the variable, which the Docker image sets.
+            let variable = env::var_os("QUIPU_DATA").map(PathBuf::from);
+            let data = value(flags.data).filter(|data| Some(data) != variable.as_ref());
+            flags.data = Some(Given(data.or(flag_dir)));
+        }
+        others.data = Some(Given(value(others.data).or_else(|| Some(dir.to_owned()))));
+    }
+    let legacy = LegacyCredentials {
+        password: sorted.as_written("requirepass").filter(|_| value(flags.requirepass.clone()).is_none()),
+        secret: sorted.as_written("secret").filter(|_| value(flags.secret.clone()).is_none()),
+    };
+    let settings = flags.or(others);
+    let file = path.map(|path| SettingsFile { path, write: file::write });
+    let mut config = Config { legacy, file, users: sorted.users, ..settings.clone().config() };
+    config.more.append(&mut sorted.more);
+    if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
+        prepare_dir(&config.data, &lines)?;
+    }
+    let mut warnings = sorted.warnings;
+    warnings.extend(value(settings.maxmemory.clone()).and_then(Memory::warning));
+    if !sorted.ignored.is_empty() {
+        warnings.push(format!("these settings have no effect on this server: {}", sorted.ignored.join(", ")));
+    }
+    Ok(Combined { settings, config, warnings })
+}
+
+/// Returns the value that counts for a directive, unless it is empty.
+fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
+    lines.iter().rfind(|line| line.name == name).map(|line| &*line.value).filter(|value| !value.is_empty())
+}
+
+/// Creates Redis's `dir`. Refuses one with data of Redis: the server would start empty, and `SAVE` overwrite it.
+fn prepare_dir(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
+    let unusable = |error| Exit::usage(format!("cannot use `{}`: {error}", dir.display()));
+    let files = fs::create_dir_all(dir).and_then(|()| fs::read_dir(dir)).map_err(unusable)?;
+    let is_ours = |name: &str| name == "site" || name.starts_with("range-");
+    if files.flatten().any(|file| is_ours(&file.file_name().to_string_lossy())) {
+        return Ok(());
+    }
+    let defaults = [
+        ("appenddirname", "appendonlydir"),
+        ("appendfilename", "appendonly.aof"),
+        ("dbfilename", "dump.rdb"),
+    ];
+    let mut paths = defaults.iter().map(|(name, default)| dir.join(last(lines, name).unwrap_or(default)));
+    let Some(data) = paths.find(|path| path.exists()) else { return Ok(()) };
+    Err(Exit::usage(format!(
+        "`dir` has data of Redis, which this server does not load at its start: choose an empty directory with --dir, and then run `quipu import {}`",
+        data.display()
+    )))
+}
+
+/// Reads the lines of a file as if they were flags.
+#[derive(Debug, Parser)]
+struct FromFile {
+    #[command(flatten)]
+    settings: Settings,
+}
+
+/// Lines, sorted by their treatment.
+#[derive(Default)]
+struct Sorted {
+    /// The lines that count for the flags of this server, with the names of the flags.
+    flags: Vec<Line>,
+    /// Names and values for `CONFIG SET`.
+    more: Vec<(String, String)>,
+    users: String,
+    ignored: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Sorted {
+    fn of(lines: &[Line]) -> Result<Self, Exit> {
+        let command = FromFile::command();
+        let mut sorted = Self::default();
+        for (at, line) in lines.iter().enumerate() {
+            let name = directives::canonical(&line.name);
+            let is_last = !lines[at + 1..].iter().any(|later| directives::canonical(&later.name) == name);
+            if is_last {
+                sorted.warnings.extend(line.ambiguity()?);
+            }
+            let mut flags = command.get_arguments();
+            match flags
+                .find(|flag| flag.get_long_and_visible_aliases().is_some_and(|names| names.contains(&name)))
+            {
+                Some(flag) => {
+                    let repeats = matches!(flag.get_action(), ArgAction::Append);
+                    sorted.add_flag(flag.get_long().unwrap_or(name), line, repeats);
+                }
+                None => sorted.add_directive(name, line, is_last)?,
+            }
+        }
+        Ok(sorted)
+    }
+
+    /// Adds a line for a flag. As in Redis, the last line counts. The lines of a list add up.
+    fn add_flag(&mut self, name: &str, line: &Line, is_list: bool) {
+        if !is_list || name == "bind" && self.replaces_addresses(line) {
+            self.flags.retain(|earlier| earlier.name != name);
+        }
+        match directives::translate(name, &line.value) {
+            Some(value) => self.flags.push(line.with(name, value)),
+            None => self.ignore(&line.name),
+        }
+    }
+
+    /// Returns true if a `bind` line replaces the earlier ones, as in Redis. Lines with which earlier releases
+    /// started still add up: those of one file that have only distinct, specific IP addresses.
+    fn replaces_addresses(&mut self, line: &Line) -> bool {
+        let earlier = self.flags.iter().filter(|earlier| earlier.name == "bind" && !earlier.value.is_empty());
+        let is_specific = |host: &str| host.parse().is_ok_and(|ip: std::net::IpAddr| !ip.is_unspecified());
+        let adds_to = |earlier: &Line| {
+            earlier.file == line.file
+                && earlier.value.split(',').all(is_specific)
+                && line
+                    .value
+                    .split(',')
+                    .all(|host| is_specific(host) && !earlier.value.split(',').any(|old| old == host))
+        };
+        if line.value.is_empty() || earlier.clone().next().is_none() {
+            return false;
+        }
+        let adds = earlier.into_iter().all(adds_to);
+        if adds {
+            let cure = "Redis uses only the last line: write all addresses on one line";
+            self.warnings
+                .push(format!("{}: `bind` adds to the earlier addresses, but {cure}", line.origin()));
+        }
+        !adds
+    }
+
+    /// Adds a line that is no flag. `is_last` is false if a later line has the same directive.
+    fn add_directive(&mut self, name: &str, line: &Line, is_last: bool) -> Result<(), Exit> {
+        match directives::treatment(name, &line.value) {
+            _ if name == "dir" => {}
+            _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
+            None => return Err(line.error(format!("there is no setting `{name}`; see `quipu serve --help`"))),
+            Some(Treatment::Setting { has_effect }) => {
+                self.more.push((name.to_owned(), line.value.clone()));
+                if !has_effect {
+                    self.ignore(name);
+                }
+            }
+            Some(Treatment::Refused(reason)) if is_last => {
+                return Err(line.error(format!("`{}` is refused, because {reason}", line.name)));
+            }
+            Some(Treatment::Ignored) if is_last => self.ignore(name),
+            Some(_) => {}
+        }
+        Ok(())
+    }
+
+    fn ignore(&mut self, name: &str) {
+        if !self.ignored.iter().any(|known| known == name) {
+            self.ignored.push(name.to_owned());
+        }
+    }
+
+    fn settings(&self) -> Result<Settings, Exit> {
+        let parse = |lines: &[Line]| {
+            let flags = lines.iter().map(|Line { name, value, .. }| format!("--{name}={value}"));
+            let parsed = FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags));
+            parsed
+                .map_err(|error| error.to_string().lines().next().unwrap_or_default().replace("error: ", ""))
+        };
+        parse(&self.flags).map(|parsed| parsed.settings).map_err(|problem| {
+            let located = self.flags.chunks(1).find_map(|line| Some(line[0].error(parse(line).err()?)));
+            located.unwrap_or_else(|| Exit::usage(problem))
+        })
+    }
+
+    /// Returns the text after a flag's name as releases with format 4 read it, if that is not its value.
+    fn as_written(&self, name: &str) -> Option<String> {
+        let line = self.flags.iter().find(|line| line.name == name)?;
+        (!line.value.is_empty() && line.value != line.written).then(|| line.written.clone())
+    }
+}

@@ -1,0 +1,214 @@
+//! The values of settings, and their precedence.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, ToSocketAddrs};
+use std::num::ParseIntError;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use quipu_server::{Mode, prefix_of, size};
+
+/// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
+/// if they have no value.
+#[derive(Clone, Debug)]
+pub(super) struct Given<T>(pub(super) Option<T>);
+
+impl<T: FromStr> FromStr for Given<T> {
+    type Err = T::Err;
+
+    fn from_str(text: &str) -> Result<Self, T::Err> {
+        if text.is_empty() { Ok(Self(None)) } else { text.parse().map(|value| Self(Some(value))) }
+    }
+}
+
+/// Returns the first value that is set.
+pub(super) fn first<T>(one: Option<Given<T>>, other: Option<Given<T>>) -> Option<Given<T>> {
+    one.filter(|given| given.0.is_some()).or(other)
+}
+
+/// Returns the first list that is not empty.
+pub(super) fn first_list<T>(one: Vec<Given<T>>, other: Vec<Given<T>>) -> Vec<Given<T>> {
+    if one.iter().any(|given| given.0.is_some()) { one } else { other }
+}
+
+pub(super) fn value<T>(given: Option<Given<T>>) -> Option<T> {
+    given.and_then(|given| given.0)
+}
+
+pub(super) fn values<T>(given: Vec<Given<T>>) -> Vec<T> {
+    given.into_iter().filter_map(|given| given.0).collect()
+}
+
+/// The name of a site. Lists of sites have a line for each.
+#[derive(Clone, Debug)]
+pub(super) struct SiteName(pub(super) String);
+
+impl FromStr for SiteName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.contains(char::is_control) {
+            return Err("a site name must not contain line breaks, tabs or other control characters");
+        }
+        Ok(Self(text.to_owned()))
+    }
+}
+
+/// A host with a port.
+#[derive(Clone, Debug)]
+pub(super) struct Address(pub(super) String);
+
+impl FromStr for Address {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (host, port) = text.rsplit_once(':').unwrap_or_default();
+        let is_valid = !host.is_empty() && port.parse::<u16>().is_ok();
+        if is_valid { Ok(Self(text.to_owned())) } else { Err("expected HOST:PORT, such as 127.0.0.1:6379") }
+    }
+}
+
+/// The consistency mode of a key prefix, or of all keys.
+#[derive(Clone, Debug)]
+pub(super) struct PrefixMode(pub(super) Vec<u8>, pub(super) Mode);
+
+impl FromStr for PrefixMode {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (prefix, mode) = text.rsplit_once('=').unwrap_or(("", text));
+        let mode = mode
+            .trim()
+            .parse()
+            .map_err(|_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local")?;
+        Ok(Self(prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
+    }
+}
+
+/// Makes a relative path start in `directory`.
+pub(super) fn resolve(path: &mut Option<Given<PathBuf>>, directory: &Path) {
+    if let Some(Given(Some(path))) = path {
+        *path = directory.join(&*path);
+    }
+}
+
+/// Parses a port. For a service `quipu`, Kubernetes sets `QUIPU_PORT=tcp://HOST:PORT`, which counts as unset.
+pub(super) fn port(text: &str) -> Result<Given<u16>, ParseIntError> {
+    let is_injected = text.starts_with("tcp://") && std::env::vars_os().any(|(_, value)| value == text);
+    if is_injected { Ok(Given(None)) } else { text.parse() }
+}
+
+/// A setting that is on or off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct YesNo(pub(super) bool);
+
+impl FromStr for YesNo {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match &*text.to_ascii_lowercase() {
+            "yes" => Ok(Self(true)),
+            "no" => Ok(Self(false)),
+            _ => Err("expected yes or no"),
+        }
+    }
+}
+
+/// Addresses to listen on, in Redis's notation: `*` and `::*` mean all, and a leading `-` means if available.
+#[derive(Clone, Debug)]
+pub(super) struct Interfaces(pub(super) Vec<IpAddr>);
+
+impl FromStr for Interfaces {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut addresses = Vec::new();
+        for word in text.split_whitespace() {
+            let (host, is_optional) = word.strip_prefix('-').map_or((word, false), |host| (host, true));
+            match interface(host) {
+                Some(address) if is_optional && TcpListener::bind((address, 0)).is_err() => {}
+                Some(address) => addresses.push(address),
+                None if is_optional => {}
+                None => return Err(format!("`{host}` is neither an IP address nor a known host name")),
+            }
+        }
+        Ok(Self(addresses))
+    }
+}
+
+fn interface(host: &str) -> Option<IpAddr> {
+    match host {
+        "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
+        "::*" => Some(Ipv6Addr::UNSPECIFIED.into()),
+        // The resolver would read `10.1` and `6379` as addresses.
+        _ if !host.contains(char::is_alphabetic) => host.parse().ok(),
+        _ => (host, 0).to_socket_addrs().ok()?.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6),
+    }
+}
+
+/// The value of `maxmemory`. Without a unit, Redis counts bytes, and earlier releases count megabytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Memory {
+    Bytes(u64),
+    WithoutUnit(u64),
+}
+
+impl Memory {
+    /// The smallest number without a unit that is a plausible limit both in bytes and in megabytes.
+    const AMBIGUOUS: u64 = 1_000_000;
+
+    /// The smallest number without a unit that counts bytes. As many megabytes are over 10 terabytes.
+    const IN_BYTES: u64 = 10_000_000;
+
+    pub(super) const fn bytes(self) -> u64 {
+        match self {
+            Self::WithoutUnit(megabytes @ ..Self::IN_BYTES) => megabytes << 20,
+            Self::WithoutUnit(bytes) | Self::Bytes(bytes) => bytes,
+        }
+    }
+
+    /// Returns a warning if Redis or an earlier release reads another plausible limit.
+    pub(super) fn warning(self) -> Option<String> {
+        let Self::WithoutUnit(number @ Self::AMBIGUOUS..) = self else { return None };
+        let unit =
+            if number < Self::IN_BYTES { "megabytes, but Redis reads bytes" } else { "bytes, as in Redis" };
+        Some(format!("maxmemory {number} has no unit, and is read as {unit}: write {number}b or {number}mb"))
+    }
+}
+
+impl FromStr for Memory {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let has_unit = !text.ends_with(|last: char| last.is_ascii_digit());
+        let memory = size(text).map(if has_unit { Self::Bytes } else { Self::WithoutUnit });
+        memory.ok_or("expected a size with a unit, such as 500mb or 2gb")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_without_a_unit_counts_megabytes_unless_no_machine_has_that_many() {
+        for (text, bytes, warns) in [
+            ("0", 0, false),
+            ("100", 100 << 20, false),
+            ("2097152", 2 << 40, true),
+            ("1073741824", 1 << 30, true),
+            ("1073741824b", 1 << 30, false),
+            ("2GB", 2 << 30, false),
+        ] {
+            let memory: Memory = text.parse().unwrap();
+            assert_eq!((memory.bytes(), memory.warning().is_some()), (bytes, warns), "{text}");
+        }
+    }
+
+    #[test]
+    fn addresses_have_the_notation_of_redis() {
+        let read = |text: &str| text.parse::<Interfaces>().map(|read| format!("{:?}", read.0));
+        assert_eq!(read("* ::*").unwrap(), "[0.0.0.0, ::]");
+        assert_eq!(read("localhost -192.0.2.1 -127.0.0.2").unwrap(), "[127.0.0.1, 127.0.0.2]");
+        assert!(read("6379").is_err());
+    }
+}

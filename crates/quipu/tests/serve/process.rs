@@ -1,0 +1,67 @@
+//! A server with exactly the given arguments and environment, which may not start or may have no port.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command};
+
+use crate::{Client, TempDir, program, wait_for};
+
+pub(crate) struct Process {
+    child: Child,
+    output: PathBuf,
+}
+
+impl Process {
+    /// Starts `quipu` in a directory. `name` is that of the file with its output.
+    pub(crate) fn spawn(dir: &TempDir, name: &str, arguments: &[&str], env: &[(String, String)]) -> Self {
+        let output = dir.0.join(format!("{name}.out"));
+        let mut command = Command::new(program());
+        command.args(arguments).envs(env.iter().cloned()).current_dir(&dir.0);
+        Self { child: command.stderr(File::create(&output).unwrap()).spawn().unwrap(), output }
+    }
+
+    /// Starts `quipu serve` with options that are separated by spaces.
+    pub(crate) fn serve(dir: &TempDir, options: &str) -> Self {
+        let arguments: Vec<_> = ["serve"].into_iter().chain(options.split_whitespace()).collect();
+        Self::spawn(dir, "serve", &arguments, &[])
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    pub(crate) fn output(&self) -> String {
+        fs::read_to_string(&self.output).unwrap()
+    }
+
+    /// Waits until the output has a text, and returns all of it.
+    pub(crate) fn until_reported(&self, text: &str) -> String {
+        wait_for(text, || Some(self.output()).filter(|output| output.contains(text)))
+    }
+
+    /// Waits until the server listens on a port, and connects.
+    pub(crate) fn client(&mut self, port: u16) -> Client {
+        wait_for("the port", || {
+            assert_eq!(self.child.try_wait().unwrap(), None, "{}", self.output());
+            Client::try_connect(port).ok()
+        })
+    }
+
+    /// Sends SIGTERM, and waits for a clean end.
+    pub(crate) fn stop(&mut self) {
+        assert!(Command::new("kill").arg(self.id().to_string()).status().unwrap().success());
+        assert!(self.child.wait().unwrap().success(), "{}", self.output());
+    }
+}
+
+impl Drop for Process {
+    #[expect(clippy::print_stderr, reason = "the messages explain a failure")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", fs::read_to_string(&self.output).unwrap_or_default());
+        }
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,176 @@
+//! The configuration files and flags of Redis.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::path::Path;
+use std::process::Command;
+
+use crate::process::Process;
+use crate::settings::refusal;
+use crate::{Client, Site, TIMEOUT, TempDir, free_ports, tool, wait_for};
+
+fn write(dir: &TempDir, name: &str, text: &str) {
+    let path = dir.0.join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+fn expect_settings(client: &mut Client, settings: &[(&str, &str)]) {
+    for (name, value) in settings {
+        assert_eq!(client.call(&format!("CONFIG GET {name}")), format!("*[\"{name}\" \"{value}\"]"));
+    }
+}
+
+/// Sends inline commands to a Unix socket, and returns all replies.
+fn call_socket(path: &Path, commands: &str) -> String {
+    let mut socket = wait_for("the socket", || UnixStream::connect(path).ok());
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    write!(socket, "{commands}\r\nQUIT\r\n").unwrap();
+    let mut replies = String::new();
+    socket.read_to_string(&mut replies).unwrap();
+    replies
+}
+
+#[test]
+fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let conf = "bind 127.0.0.2 -::1\nport 1\ndaemonize yes\ndir var\npidfile quipu.pid\nlogfile quipu.log\n\
+        appendonly no\nappendfsync Always\nsave 60 1\nsave 10 100\nmaxmemory 1073741824\ntimeout 7\n\
+        oom-score-adj-values 0 200 800\nclient-output-buffer-limit pubsub 1mb 1kb 5\ninclude conf.d/*.conf\n";
+    write(&dir, "redis.conf", conf);
+    write(&dir, "var/conf.d/1.conf", "maxclients 5\nbind localhost\nuser ann on >one ~a:* +get\n");
+    write(&dir, "var/conf.d/2.conf", &format!("maxclients 6\nport {port}\nprimaryauth two\n"));
+    write(&dir, "var/conf.d/3.conf.off", "nonsense");
+    let systemd = UnixDatagram::bind(dir.0.join("notify")).unwrap();
+    systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let flags = "serve redis.conf --supervised systemd --daemonize no --timeout 8 --save 5 5 --slowlog-log-slower-than -1";
+    let env = [
+        ("NOTIFY_SOCKET", "notify"),
+        ("QUIPU_PORT", "tcp://127.0.0.1:1"),
+        ("QUIPU_TLS_PORT", "tcp://127.0.0.1:2"),
+    ];
+    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let mut server = Process::spawn(&dir, "serve", &flags.split(' ').collect::<Vec<_>>(), &env);
+    let mut client = server.client(port);
+    expect_settings(
+        &mut client,
+        &[
+            ("bind", "127.0.0.1"),
+            ("dir", "var"),
+            ("appendfsync", "always"),
+            ("maxmemory", "1073741824"),
+            ("timeout", "8"),
+            ("maxclients", "6"),
+            ("masterauth", "two"),
+            ("slowlog-log-slower-than", "-1"),
+        ],
+    );
+    client.expect(&[("CONFIG SET maxclients 7", "+OK"), ("CONFIG REWRITE", "+OK"), ("AUTH ann one", "+OK")]);
+    assert!(client.call("GET b").starts_with("-NOPERM"));
+    let mut message = [0; 8];
+    systemd.recv(&mut message).unwrap();
+    assert_eq!(&message, b"READY=1\n");
+    let read = |name: &str| fs::read_to_string(dir.0.join(name));
+    assert_eq!(read("var/quipu.pid").unwrap(), format!("{}\n", server.id()));
+    let log = read("var/quipu.log").unwrap();
+    assert!(log.contains("no effect on this server: appendonly, save, oom-score-adj-values\n"), "{log}");
+    assert_eq!(log.matches("no effect").count(), 1);
+    server.stop();
+    assert!(read("var/quipu.pid").is_err());
+    expect_settings(&mut Process::serve(&dir, "redis.conf").client(port), &[("maxclients", "7")]);
+}
+
+#[test]
+fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
+    let dir = TempDir::new();
+    write(&dir, "old/dump.rdb", "REDIS");
+    for (line, cure) in [
+        ("requirepass #hunter2", "line 2: the text after `requirepass` is a value for Redis"),
+        ("rename-command FLUSHALL \"\"", "with an ACL"),
+        ("slaveof 127.0.0.1 1", "REPLICAOF"),
+        ("cluster-enabled yes", "--ranges"),
+        ("min-replicas-to-write 1", "WAIT"),
+        ("maxmemroy 1gb", "line 2: there is no setting `maxmemroy`"),
+        ("maxmemory lots", "line 2: invalid value 'lots'"),
+        ("include redis.conf", "cycle"),
+        ("include missing.conf", "line 2: cannot include `missing.conf`"),
+        ("dir old", "quipu import old/dump.rdb"),
+        ("protected-mode no\nbind ::ffff:127.0.0.1", "--requirepass"),
+        ("unixsocket redis.conf", "not a socket"),
+    ] {
+        write(&dir, "redis.conf", &format!("# first\n{line}\n"));
+        let refusal = refusal(&dir, "redis.conf");
+        assert!(refusal.contains(cure) && !refusal.contains("hunter2"), "{line}: {refusal}");
+    }
+    assert!(refusal(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
+}
+
+#[test]
+fn ambiguous_lines_keep_their_meaning_with_a_warning() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    write(&dir, "quipu.conf", "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n");
+    let mut server = Process::serve(&dir, &format!("--config quipu.conf --port {port}"));
+    let mut client = server.client(port);
+    client.expect(&[("AUTH hunter2", "+OK")]);
+    expect_settings(&mut client, &[("bind", "127.0.0.1 127.0.0.2"), ("maxmemory", "2199023255552")]);
+    let output = server.output();
+    assert!(output.matches(" warning ").count() == 3 && !output.contains("hunter2"), "{output}");
+}
+
+#[test]
+fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
+    // This address of the loopback interface counts as one that other machines can reach.
+    let options = "--bind ::ffff:127.0.0.1 --requirepass sesame";
+    let mut paris = Site::start("paris", options);
+    let peer = format!("--peer 127.0.0.1:{}", paris.port);
+    Site::start("stranger", &peer).until_reported("the cluster's secret");
+    paris.stop();
+    paris.options.clear();
+    paris.restart();
+    Site::join("tokyo", &paris).until_member();
+    paris.stop();
+    // Without its secret, a member would be cut off.
+    assert!(refusal(&paris.dir, &format!("--data data {options}")).contains("--secret"));
+}
+
+#[test]
+fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
+    let dir = TempDir::new();
+    let (path, options) = (dir.0.join("s"), "--port 0 --unixsocket s --unixsocketperm 660");
+    let server = Process::serve(&dir, options);
+    let replies = call_socket(&path, "INCR k\r\nCLIENT INFO\r\nCONFIG GET port");
+    assert!(
+        [":1\r\n", "addr=s:0", "flags=U", "port\r\n$1\r\n0\r\n"].iter().all(|part| replies.contains(part)),
+        "{replies}"
+    );
+    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
+    assert!(refusal(&dir, "--unixsocket s --data other").contains("another server listens"));
+    drop(server);
+    let mut server = Process::serve(&dir, options);
+    server.until_reported("redis-cli -s s INCR");
+    assert!(call_socket(&path, "INCR k").starts_with(":2"));
+    server.stop();
+    assert!(!path.exists());
+}
+
+#[test]
+#[ignore = "needs redis-server and redis-cli"]
+fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let mut redis = Command::new(tool("redis-server"));
+    redis.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--logfile", "redis.log"]);
+    let mut redis = redis.current_dir(&dir.0).spawn().unwrap();
+    wait_for("Redis", || Client::try_connect(port).ok());
+    let settings =
+        Command::new(tool("redis-cli")).args(["-p", &port.to_string(), "CONFIG", "GET", "*"]).output();
+    redis.kill().unwrap();
+    redis.wait().unwrap();
+    let settings = String::from_utf8(settings.unwrap().stdout).unwrap();
+    let settings: Vec<_> = settings.lines().collect();
+    assert!(settings.len() > 200);
+    let lines = settings.chunks(2).map(|pair| format!("{} \"{}\"\n", pair[0], pair[1]));
+    write(&dir, "redis.conf", &lines.collect::<Vec<_>>().concat());
+    Process::serve(&dir, "redis.conf").client(port).expect(&[("INCR k", ":1")]);
+}
