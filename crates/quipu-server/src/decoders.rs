@@ -202,6 +202,8 @@ impl FuzzSite {
             | Message::EscrowRequest { .. }
             | Message::EscrowGrant { .. }
             | Message::Subscribers(_)
+            | Message::SyncRequest(_)
+            | Message::Synced(_)
             | Message::ReadKeys(_) => {}
         }
     }

@@ -76,7 +76,7 @@ pub use protocol::{
     Now, Outcome, READERS, Reading, Reason, SnapshotStep, StoredMessage, Task, begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
-pub use replication::{Backlog, Peer};
+pub use replication::{Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{Opened, Site};
 pub use wal::{Entry, MemoryWal, Wal};

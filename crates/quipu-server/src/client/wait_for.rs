@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
-use quipu_site::Outcome;
+use quipu_site::{Outcome, Wal};
 use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
@@ -20,6 +20,8 @@ pub(super) const UNKNOWN: &str =
 pub(crate) enum WaitFor {
     /// `wanted` other sites have the WAL up to `position`.
     Sites { wanted: i64, position: u64 },
+    /// The WAL is on disk up to `position`: at this site if `here` is true, and at `sites` other ones.
+    Synced { here: bool, sites: usize, position: u64 },
     /// This site has all changes of a version.
     Version(VersionVector),
 
@@ -37,6 +39,10 @@ impl WaitFor {
     pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
         match self {
             Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
+            Self::Synced { here, sites, position } => {
+                let (is_here, elsewhere) = synced(shard, *position);
+                (is_here || !here) && elsewhere >= *sites
+            }
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) | Self::Sent(number) => shard.saves.has_ended(*number),
@@ -64,6 +70,12 @@ impl WaitFor {
     pub(super) fn answer(&self, shard: &Shard, out: &mut Writer) -> Option<File> {
         match self {
             Self::Sites { position, .. } => out.integer(sites_with(shard, *position)),
+            Self::Synced { position, .. } => {
+                let (is_here, elsewhere) = synced(shard, *position);
+                out.array(2);
+                out.integer(is_here.into());
+                out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
+            }
             Self::Sent(_) => match shard.saves.open(shard.directory()) {
                 Ok((file, size)) => {
                     out.bytes.extend(format!("${size}\r\n").into_bytes());
@@ -91,6 +103,11 @@ impl WaitFor {
 
 fn knows(shard: &Shard, version: &VersionVector) -> bool {
     !shard.site.is_loading() && shard.site.store.knows(version)
+}
+
+/// Returns whether this site has the WAL on disk up to a position, and how many other sites have.
+fn synced(shard: &Shard, position: u64) -> (bool, usize) {
+    (shard.wal.synced() >= position, shard.site.syncs.count_peers(position.max(1)))
 }
 
 fn sites_with(shard: &Shard, position: u64) -> i64 {

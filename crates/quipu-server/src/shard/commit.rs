@@ -36,6 +36,8 @@ impl Shard {
         global.latency.end("aof-write", begin, self.site.store.now());
         if self.site.has_unsynced_escrow(&self.wal) {
             self.wal.disk().sync();
+        } else if self.site.syncs.is_due(&self.wal) {
+            self.wal.disk().sync_once();
         }
         if self.wal.end() != end {
             self.notify_progress();
@@ -118,7 +120,7 @@ impl Shard {
         if has_withheld {
             self.requests.hurry_all();
         }
-        if has_withheld || self.site.has_unconfirmed() {
+        if self.site.syncs.note_progress(&self.wal) || has_withheld || self.site.has_unconfirmed() {
             self.notify_progress();
         }
     }
@@ -127,6 +129,9 @@ impl Shard {
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let is_message = matches!(input, Input::Received(..));
         let has_grown = self.drive(global, |site, wal, effects| site.step(input, wal, now(), effects));
+        if self.site.syncs.is_due(&self.wal) {
+            self.request_commit();
+        }
         if is_message
             && has_grown
             && let Some(following) = global.migration.following()

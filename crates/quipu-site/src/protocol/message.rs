@@ -112,6 +112,11 @@ pub enum Message<'a> {
         /// The text, or `None` if the other site has flushed the script.
         text: Option<&'a Bytes>,
     },
+    /// A client of the other site waits until this one has on disk what it has confirmed. The number is the
+    /// position of that in the other site's WAL. Since format 6.
+    SyncRequest(u64),
+    /// The other site has done the fsync for the [request](Self::SyncRequest) with this number. Since format 6.
+    Synced(u64),
 }
 
 /// The state of a site that has refused a snapshot.

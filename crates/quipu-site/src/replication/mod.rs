@@ -1,12 +1,15 @@
 //! Links to other sites: what each site has, and the frames or the snapshot that it is sent.
 //!
 //! `peers.rs` has the handshake, and each site's state and link. `progress.rs` chooses the next frames.
+//! `syncs.rs` asks peers for an fsync.
 //!
 //! Imports: `protocol`, `replica`, `settings`, `wal`.
 
 mod peers;
 mod progress;
+mod syncs;
 
 pub use peers::{Backlog, Peer};
 pub(crate) use peers::{Heartbeat, MAX_SILENCE, Peers};
 pub(crate) use progress::FrameProgress;
+pub use syncs::Syncs;

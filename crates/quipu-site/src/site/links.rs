@@ -100,6 +100,7 @@ impl Site {
         self.homes.unlink(name, &mut self.store);
         self.replica.unlink(name);
         self.snapshots.unlink(name);
+        self.syncs.unlink(name);
         self.peers.update(name, |peer| peer.unlink(self.store.now()));
     }
 
@@ -122,6 +123,7 @@ impl Site {
             cx.send(name, &Message::Stuck);
         }
         peer.send_heartbeat(name, &version, cx);
+        self.syncs.send(name, peer, cx);
         let backlog = peer.backlog();
         snapshots.rejoin.send(name, snapshots.is_receiving(), peers, cx);
         if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, cx)) {
@@ -159,6 +161,11 @@ impl Site {
                 let counts = counts.iter().map(|&(is_pattern, name, n)| (is_pattern, name.to_vec(), n));
                 cx.out.push(Effect::Subscribers(name, counts.collect()));
             }
+            Message::SyncRequest(position) => self.syncs.receive_request(name, position, cx.wal),
+            Message::Synced(position) => {
+                self.syncs.receive_answer(name, position);
+                cx.out.push(Effect::Confirmed);
+            }
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
             Message::ReadKeys(keys) => cx.store.keys.note_read_elsewhere(&keys),
@@ -187,6 +194,9 @@ impl Site {
             Message::SnapshotEnd(version) => snapshots.receive_end(name, decode(version)?, peers, cx)?,
         }
         self.open_if_complete();
+        if let Some(peer) = self.peers.get(name) {
+            self.syncs.send(name, peer, &mut io.cx(&mut self.store, &mut self.replica));
+        }
         Ok(())
     }
 

@@ -20,7 +20,7 @@ use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
 use crate::protocol::{Effect, Input, Now, Reading};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
-use crate::replication::Peers;
+use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
@@ -33,6 +33,8 @@ use crate::wal::Wal;
 pub struct Site {
     /// The content.
     pub store: Store,
+    /// The fsyncs that clients wait for.
+    pub syncs: Syncs,
     pub(crate) replica: Replica,
     pub(crate) peers: Peers,
     pub(crate) snapshots: Snapshots,
@@ -85,6 +87,7 @@ impl Site {
             snapshots: Snapshots::new(last_snapshot),
             shared_log: replica.uses_shared_log().then(SharedLog::default),
             membership: Membership::default(),
+            syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
             replica,
             store,
@@ -237,7 +240,8 @@ impl Site {
     /// Does the periodic work that depends on the other members.
     fn maintain(&mut self, others: &[NodeName], io: &mut Io<'_>) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
-        let Self { store, replica, peers, snapshots, shared_log, homes, membership, missing_values } = self;
+        let Self { store, replica, peers, snapshots, shared_log, homes, membership, missing_values, .. } =
+            self;
         let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
         let releasable = shared_log.as_mut().map_or(u64::MAX, |log| log.needed(cx)).min(snapshots.newest());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::key_spec::{Access, READS, REPLACES};
+use super::key_spec::{Access, READS, REPLACES, UNLINKS};
 use super::spec::Event;
 use crate::database::Database;
 use crate::generic::sort;
@@ -39,6 +39,16 @@ pub(super) fn has_get(args: Args<'_>) -> bool {
 
 pub(super) fn set_access(args: Args<'_>) -> Option<Access> {
     (!has_get(args)).then_some(REPLACES)
+}
+
+pub(super) fn delex_access(args: Args<'_>) -> Option<Access> {
+    (args.len() == 1).then_some(UNLINKS)
+}
+
+/// Returns true if `ACKED` is among the arguments from `FROM` on. Two sites that each acknowledge an entry for
+/// one group would otherwise both keep it for the other group.
+pub(super) fn has_acked<const FROM: usize>(_: &Store, _: Database, args: Args<'_>) -> bool {
+    has(args, FROM, "acked")
 }
 
 pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {

@@ -28,9 +28,9 @@ use crate::types::list::commands as list;
 use crate::types::set::commands as set;
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands as stream;
-use crate::types::stream::commands::{claims, groups, info, reading};
+use crate::types::stream::commands::{claims, deletion, groups, info, reading};
 use crate::types::string::commands as string;
-use crate::types::string::commands::{bits, lcs};
+use crate::types::string::commands::{bits, conditions, lcs};
 use crate::types::zset::commands as zset;
 use crate::types::zset::commands::geo::Form::{Radius, RadiusByMember, Search, SearchStore};
 use crate::types::zset::commands::geo::{search, search_only};
@@ -94,10 +94,14 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, READ | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
     (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).hands_out_if(options::has_get).event('$', "set")
-        .doc("key value [NX|XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
+        .doc("key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
     (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true).event('$', "set")
         .doc("key value", "Replaces a string and returns the old one"), OnKeys(string::getset)),
     (Spec::new("getdel", 2, WRITE | QUICK).key(1, TAKES).home().hands_out_if(|_| true).doc("key", "Reads and deletes a string"), OnKeys(string::getdel)),
+    (Spec::new("delex", -2, WRITE | FAST).variable_key(DELETES, options::delex_access).home_if(|_, _, args| args.len() > 1)
+        .doc("key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]", "Deletes a key if a condition holds"), OnKeys(conditions::delex)),
+    (Spec::new("delifeq", 3, WRITE | QUICK).key(1, UNLINKS).home().doc("key value", "Deletes a string if it has this value"), OnKeys(conditions::delifeq)),
+    (Spec::new("digest", 2, READ | FAST).key(1, READS).doc("key", "Hashes a string, for IFDEQ and IFDNE"), OnKeys(conditions::digest)),
     (Spec::new("getex", -2, WRITE | QUICK).key(1, MODIFIES).home_if(is_claim)
         .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST]", "Reads a string and sets its TTL"), OnKeys(string::getex)),
     (Spec::new("mget", -2, READ | FAST).keys(1, -1, 1, READS).doc("key...", "Reads several strings"), OnKeys(string::mget)),
@@ -224,8 +228,8 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("zcard", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the members"), OnKeys(zset::zcard)),
     (Spec::new("zscore", 3, READ | QUICK).key(1, READS).doc("key member", "Reads a score"), OnKeys(zset::zscore)),
     (Spec::new("zmscore", -3, READ | FAST).key(1, READS).doc("key member...", "Reads several scores"), OnKeys(zset::zmscore)),
-    (Spec::new("zrank", 3, READ | QUICK).key(1, READS).doc("key member", "Finds a rank, lowest first"), OnKeys(zset::zrank)),
-    (Spec::new("zrevrank", 3, READ | QUICK).key(1, READS).doc("key member", "Finds a rank, highest first"), OnKeys(zset::zrevrank)),
+    (Spec::new("zrank", -3, READ | QUICK).key(1, READS).doc("key member [WITHSCORE]", "Finds a rank, lowest first"), OnKeys(|store, args, out| zset::zrank(store, args, false, out))),
+    (Spec::new("zrevrank", -3, READ | QUICK).key(1, READS).doc("key member [WITHSCORE]", "Finds a rank, highest first"), OnKeys(|store, args, out| zset::zrank(store, args, true, out))),
     (Spec::new("zcount", 4, READ | QUICK).key(1, READS).doc("key min max", "Counts a range of scores"), OnKeys(|store, args, out| count_range(store, args, By::Score, out))),
     (Spec::new("zlexcount", 4, READ | QUICK).key(1, READS).doc("key min max", "Counts a range of names"), OnKeys(|store, args, out| count_range(store, args, By::Name, out))),
     (Spec::new("zrange", -4, READ | SELECTS).key(1, READS)
@@ -294,6 +298,10 @@ const STREAMS: &[(Spec, Handler)] = &[
         .hands_out_if(options::has_distinct_streams).event('-', "")
         .doc("GROUP group consumer [COUNT count] [BLOCK ms] [NOACK] STREAMS key... id...", "Takes entries for a consumer"), OnKeys(groups::xreadgroup)),
     (Spec::new("xack", -4, WRITE | QUICK).key(1, UPDATES).event('-', "").doc("key group id...", "Acknowledges entries"), OnKeys(groups::xack)),
+    (Spec::new("xackdel", -6, WRITE | FAST).key(1, UPDATES | DELETES).home_if(options::has_acked::<2>).event('-', "")
+        .doc("key group [KEEPREF|DELREF|ACKED] IDS count id...", "Acknowledges and removes entries"), OnKeys(deletion::xackdel)),
+    (Spec::new("xdelex", -5, WRITE | FAST).key(1, DELETES).home_if(options::has_acked::<1>).event('-', "")
+        .doc("key [KEEPREF|DELREF|ACKED] IDS count id...", "Removes entries, with regard to groups"), OnKeys(deletion::xdelex)),
     (Spec::new("xpending", -3, READ).key(1, READS).doc("key group [[IDLE ms] start end count [consumer]]", "Lists unacknowledged entries"), OnKeys(groups::xpending)),
     (Spec::new("xclaim", -6, WRITE | QUICK).key(1, UPDATES).home().event('-', "")
         .doc("key group consumer idle-ms id... [IDLE ms] [TIME time-ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]", "Takes over pending entries"), OnKeys(claims::xclaim)),

@@ -65,8 +65,6 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["zadd"], zadd),
     (&["xadd"], streams::xadd),
     (&["xtrim"], streams::xtrim),
-    (&["xdelex"], |call| streams::delete(call, None, call.rest)),
-    (&["xackdel"], |call| streams::delete(call, Some(call.rest.first()?), &call.rest[1..])),
     (&["xnack"], streams::xnack),
     (&["xcfgset", "xidmprecord"], |_| Some(Translation::lacking(PRODUCER_IDS))),
 ];

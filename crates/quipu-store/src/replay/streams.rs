@@ -1,28 +1,11 @@
 //! Commands for streams. Since Redis 8.2, a removal says what happens to group references.
 
 use super::{PRODUCER_IDS, SourceCall, Translation, listed, number};
-use crate::protocol::{choice, is};
+use crate::protocol::is;
 use crate::types::Stream;
+use crate::types::stream::commands::deletion::References;
 use crate::types::stream::commands::id;
 use crate::types::stream::id::Id;
-
-/// The effect of a removal on entries that consumer groups refer to.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum References {
-    /// The entries stay pending.
-    #[default]
-    Keep,
-    /// The entries are no longer pending.
-    Delete,
-    /// The entries are not removed.
-    Acked,
-}
-
-impl References {
-    fn parse(arg: &[u8]) -> Option<Self> {
-        choice(arg, &[("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)])
-    }
-}
 
 /// The options of `XADD` and `XTRIM`, and the arguments after them.
 #[derive(Default)]
@@ -64,7 +47,7 @@ impl<'a, 'b> TrimOptions<'a, 'b> {
     /// Returns the entries that the trim removes after the entry `new` was added.
     fn trimmed(&self, stream: &Stream, new: Option<Id>) -> Option<Vec<Id>> {
         let ids = stream.range(Id::MIN, Id::MAX).map(|entry| entry.id).chain(new);
-        let may_go = |id: &Id| self.references != References::Acked || !is_referenced(stream, *id, None);
+        let may_go = |id: &Id| self.references != References::Acked || !stream.is_referenced(*id);
         // No group has acknowledged an entry that it has not read.
         let read =
             stream.groups().map(|group| group.last).min().filter(|_| self.references == References::Acked);
@@ -105,13 +88,6 @@ pub(super) fn xtrim<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     trim(Translation::default(), call, &options, None)
 }
 
-/// Returns true if a group has not read an entry, or has it pending. `except` has just acknowledged it.
-fn is_referenced(stream: &Stream, id: Id, except: Option<&[u8]>) -> bool {
-    stream
-        .groups()
-        .any(|group| group.last < id || Some(&group.name[..]) != except && group.pending.at(id).is_some())
-}
-
 fn trim<'a>(
     before: Translation<'a>,
     call: &SourceCall<'_, 'a>,
@@ -133,30 +109,6 @@ fn trim<'a>(
         }
         References::Acked => with_ids(before, &[b"XDEL", key], &options.trimmed(stream, new)?),
     })
-}
-
-/// Translates `XDELEX`, or `XACKDEL` if there is a group.
-pub(super) fn delete<'a>(
-    call: &SourceCall<'_, 'a>,
-    group: Option<&'a [u8]>,
-    args: &[&'a [u8]],
-) -> Option<Translation<'a>> {
-    let (ids, options) = listed(args, "ids", 1)?;
-    let references = options.first().map_or(Some(References::Keep), |arg| References::parse(arg))?;
-    let mut ids = ids.iter().map(|text| id(text, 0).ok()).collect::<Option<Vec<_>>>()?;
-    let mut all = Translation::default();
-    let key = call.key;
-    let Some(stream) = call.stream() else { return Some(all) };
-    if let Some(name) = group {
-        ids.retain(|id| stream.group(name).is_some_and(|group| group.pending.at(*id).is_some()));
-        all = with_ids(all, &[b"XACK", key, name], &ids);
-    }
-    match references {
-        References::Keep => {}
-        References::Delete => all = acknowledge(all, key, stream, &ids),
-        References::Acked => ids.retain(|id| !is_referenced(stream, *id, group)),
-    }
-    Some(with_ids(all, &[b"XDEL", key], &ids))
 }
 
 /// Translates `XNACK`. The entries stay pending for a consumer without a name, as they do after `RESTORE`.

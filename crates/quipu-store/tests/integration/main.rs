@@ -4,5 +4,6 @@ mod concurrent;
 mod cost;
 mod functions;
 mod large;
+mod recorded;
 mod samples;
 mod scripts;

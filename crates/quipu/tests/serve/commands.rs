@@ -10,11 +10,12 @@ const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/com
 /// The line before the generated list in the manual.
 const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit. -->\n\n";
 
-/// Redis 7.0 requires an argument after the command's name. Later releases do not.
-const OTHER_ARITY: [&str; 2] = ["command|getkeys", "command|getkeysandflags"];
+/// Commands whose number of arguments has changed since Redis 7.0.
+const OTHER_ARITY: [&str; 4] = ["command|getkeys", "command|getkeysandflags", "zrank", "zrevrank"];
 
-/// Subcommands of Redis 7.2 that clients send to any server.
-const NEWER: [&str; 2] = ["client|no-touch", "client|setinfo"];
+/// Commands and subcommands that Redis 7.0 lacks.
+const NEWER: &[&str] =
+    &["client|no-touch", "client|setinfo", "delex", "delifeq", "digest", "waitaof", "xackdel", "xdelex"];
 
 /// Subcommands for modules and sharded Pub/Sub, which Quipu does not have.
 const MISSING: [&str; 5] =

@@ -48,6 +48,39 @@ fn wait_counts_the_sites_that_have_what_the_client_wrote() {
 }
 
 #[test]
+fn waitaof_makes_sites_sync_what_the_client_wrote() {
+    let paris = Site::start("paris", "--fsync no");
+    let mut tokyo = Site::start("tokyo", &format!("--fsync no --peer 127.0.0.1:{}", paris.port));
+    tokyo.client().until("EXISTS k", |reply| reply == ":0");
+    let mut client = paris.client();
+    client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1"), ("WAITAOF 0 0 0", "*[:0 :0]")]);
+    client.expect(&[("WAITAOF 1 0 30000", "*[:1 :0]"), ("WAITAOF 1 1 30000", "*[:1 :1]")]);
+    tokyo.kill();
+    client.expect(&[("SET k w", "+OK"), ("WAITAOF 0 1 50", "*[:0 :0]")]);
+    tokyo.restart();
+    client.expect(&[("WAITAOF 1 1 30000", "*[:1 :1]")]);
+}
+
+#[test]
+fn only_one_site_wins_a_compare_and_set() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let mut clients = [paris.client(), tokyo.client()];
+    for (command, won, lost) in
+        [("SET k b IFEQ a", "+OK", "$-1"), ("DELEX k IFEQ a", ":1", ":0"), ("DELIFEQ k a", ":1", ":0")]
+    {
+        for _ in 0..10 {
+            clients[0].expect(&[("SET k a", "+OK"), ("WAIT 1 30000", ":1")]);
+            let replies = std::thread::scope(|scope| {
+                let calls = clients.each_mut().map(|client| scope.spawn(|| client.call(command)));
+                calls.map(|call| call.join().unwrap())
+            });
+            assert!(replies == [won, lost] || replies == [lost, won], "{command}: {replies:?}");
+        }
+    }
+}
+
+#[test]
 fn a_client_that_travels_reads_what_it_wrote() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);

@@ -59,6 +59,33 @@ pub(super) fn wait(server: &mut Server, session: &mut Session, range: u16, args:
     Ok(Response::Written)
 }
 
+/// Waits until what this client wrote here is on disk, at this site and at others. Replies with both counts.
+pub(super) fn waitaof(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+    let (shard, global) = server.shard_mut(range)?;
+    let here = match integer(args[0])? {
+        count @ (0 | 1) => count == 1,
+        _ => return Err("ERR value is out of range, value must between 0 and 1".into()),
+    };
+    let sites = integer(args[1]).ok().and_then(|count| usize::try_from(count).ok());
+    let sites = sites.ok_or("ERR value is out of range, must be positive")?;
+    let millis = timeout(args[2])?;
+    if shard.site.only_reads() {
+        return Err("ERR WAITAOF cannot be used with replica instances.".into());
+    }
+    shard.commit(global);
+    let position = session.written(shard);
+    if here {
+        shard.site.syncs.request_here(position);
+        shard.request_commit();
+    }
+    if sites > 0 {
+        shard.site.syncs.request_elsewhere(position.max(1));
+        shard.notify_progress();
+    }
+    session.wait(shard, global, WaitFor::Synced { here, sites, position }, millis);
+    Ok(Response::Written)
+}
+
 /// Replies with a token for all changes that a client can have seen at this site, including its own.
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;

@@ -154,6 +154,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("readonly", 1, ANY_STATE | FAST).doc("", "Reads at this site, not at the home"), OnServer(connection::readonly)),
     (Spec::new("readwrite", 1, ANY_STATE | FAST).doc("", "Cancels READONLY"), OnServer(connection::readwrite)),
     (Spec::new("wait", 3, NO_SCRIPT).routing(Previous).doc("sites ms", "Waits until other sites have the writes"), InRange(sites::wait)),
+    (Spec::new("waitaof", 4, NO_SCRIPT).routing(Previous).doc("local sites ms", "Waits until the writes are on disk"), InRange(sites::waitaof)),
     (Spec::container("client").doc("", "Connections"), OnServer(no_handler)),
     (Spec::new("client|caching", 3, CLIENT).doc("YES|NO", "Switches tracking for the next command"), OnServer(tracking::caching)),
     (Spec::new("client|getname", 2, CLIENT).doc("", "Reads the name"), OnServer(client::getname)),

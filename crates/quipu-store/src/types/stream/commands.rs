@@ -1,6 +1,7 @@
 //! Adding, removing and listing the entries of a stream.
 
 pub(crate) mod claims;
+pub(crate) mod deletion;
 pub(crate) mod groups;
 pub(crate) mod info;
 pub(crate) mod reading;

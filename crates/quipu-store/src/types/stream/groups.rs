@@ -285,6 +285,13 @@ impl Stream {
         self.groups.consumers
     }
 
+    /// Returns true if a group has an entry pending, or has not read it. A late entry can have any id.
+    pub(crate) fn is_referenced(&self, id: Id) -> bool {
+        let entry = self.entries.at(&id);
+        let is_unread = |group: &Group| entry.as_ref().map_or(group.last < id, |entry| !group.has(entry));
+        self.groups().any(|group| is_unread(group) || group.pending.at(id).is_some())
+    }
+
     /// Returns the entries that were not delivered to a group, in the order of arrival.
     pub(crate) fn undelivered(&self, group: &Group) -> impl Iterator<Item = (Id, Dot)> {
         let elements = self.elements_after(self.start_of(group)).filter(|(_, entry)| !group.has(entry));

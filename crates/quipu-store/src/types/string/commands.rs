@@ -1,6 +1,7 @@
 //! Strings. A write replaces everything that its author had seen. Of concurrent writes the latest wins.
 
 pub(crate) mod bits;
+pub(crate) mod conditions;
 pub(crate) mod lcs;
 
 use std::borrow::Cow;
@@ -18,6 +19,7 @@ use crate::protocol::{
 use crate::store::Store;
 use crate::types::HllShares;
 use crate::types::counter::partial_sum::PackedSum;
+use conditions::Comparison;
 
 /// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
@@ -80,6 +82,8 @@ struct SetOptions<'a> {
     answers_old: bool,
     keeps_expiry: bool,
     persists: bool,
+    /// The condition on the old value, and its argument.
+    comparison: Option<(Comparison, &'a [u8])>,
     /// The time until the expiry, which is not parsed yet.
     time: Option<(&'a [u8], Unit)>,
 }
@@ -96,6 +100,11 @@ impl<'a> SetOptions<'a> {
                 () if is_set && is(option, "get") => parsed.answers_old = true,
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => parsed.keeps_expiry = true,
                 () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
+                () if is_set && let Some(new) = Comparison::parse(option) => {
+                    let is_only = parsed.comparison.is_none_or(|(old, _)| old == new);
+                    let expected = rest.next().filter(|_| is_only).ok_or(ErrorReply::SYNTAX)?;
+                    parsed.comparison = Some((new, expected));
+                }
                 () if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists => {
                     return Err(ErrorReply::SYNTAX);
                 }
@@ -106,7 +115,8 @@ impl<'a> SetOptions<'a> {
                 }
             }
         }
-        Ok(parsed)
+        let has_two_conditions = parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
+        if has_two_conditions { Err(ErrorReply::SYNTAX) } else { Ok(parsed) }
     }
 
     fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
@@ -114,10 +124,11 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
+/// Returns true for `SET NX`, for `SET` with a comparison, and for `SET XX` of a string that a home has decided.
 pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
-    args.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(args[0])))
+    let compares = || args.iter().skip(2).any(|option| Comparison::parse(option).is_some());
+    args.len() > 2 && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
 /// Parses a time, which must be positive, and returns the expiry.
@@ -138,10 +149,13 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_hll(store, key)?.map(Cow::into_owned) } else { None };
-    let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
+    let allowed = match options.comparison {
+        Some((comparison, expected)) => comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?,
+        None => !(options.if_missing && is_there || options.if_there && !is_there),
+    };
     if allowed {
         store.refresh(key);
-        if options.if_missing || options.if_there && store.is_claim(key) {
+        if options.if_missing || options.comparison.is_some() || options.if_there && store.is_claim(key) {
             claim(store, key, value, options.keeps_expiry);
         } else {
             write_string(store, key, value, options.keeps_expiry);

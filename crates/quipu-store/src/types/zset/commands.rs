@@ -210,13 +210,22 @@ pub(crate) fn zmscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     Ok(())
 }
 
-pub(crate) fn zrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1])))
-}
-
-pub(crate) fn zrevrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+/// `ZRANK key member [WITHSCORE]`, or `ZREVRANK` if `is_reversed`.
+pub(crate) fn zrank(store: &Store, args: Args<'_>, is_reversed: bool, out: &mut dyn Output) -> Result {
+    let with_score = match args[2..] {
+        [] => false,
+        [option] if is(option, "withscore") => true,
+        [_] => return Err(ErrorReply::SYNTAX),
+        _ => return Err(ErrorReply::MISUSE),
+    };
     let set = store.part::<SortedSet>(args[0])?;
-    reply(out, set.and_then(|set| set.rank(args[1]).map(|rank| set.len() - 1 - rank)))
+    let rank =
+        |set: &SortedSet| set.rank(args[1]).map(|rank| if is_reversed { set.len() - 1 - rank } else { rank });
+    match set.and_then(rank) {
+        rank if !with_score => reply(out, rank),
+        Some(rank) => reply(out, (rank, set.and_then(|set| set.score(args[1])))),
+        None => reply(out, NullArray),
+    }
 }
 
 pub(crate) fn zrandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

@@ -140,3 +140,14 @@ fn entries_of_a_group_belong_to_the_last_who_took_them() {
         }
     }
 }
+
+#[test]
+fn a_late_entry_is_kept_until_the_group_has_read_it() {
+    let read = "XADD s 5-1 a 1; XREADGROUP GROUP g c STREAMS s >";
+    let mut sites = Sites::apart(FORMAT, "XGROUP CREATE s g 0 MKSTREAM", (0, read), (1, "XADD s 2-1 a 2"), 0);
+    assert_eq!(show(&sites.call(0, "XDELEX s ACKED IDS 1 2-1")), "{2}");
+    sites.call(0, "XREADGROUP GROUP g c STREAMS s >");
+    assert_eq!(show(&sites.call(0, "XACKDEL s g ACKED IDS 2 2-1 5-1")), "{1 1}");
+    sites.heal();
+    assert_eq!(show(&sites.call(1, "XLEN s")), "0");
+}
