@@ -46,6 +46,8 @@ pub(crate) enum Clients {
     Stocks,
     /// Reads and writes of keys in strong mode.
     Strong,
+    /// Connections with several open requests.
+    Pipelines,
 }
 
 /// The special event of a class.
@@ -102,7 +104,7 @@ const STRONG: Class = Class { loses: true, clients: Clients::Strong, ..CALM };
 
 const SHARED_LOG: Class = Class { shared_log: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 38] = [
+pub(crate) const CLASSES: [Class; 40] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -177,6 +179,8 @@ pub(crate) const CLASSES: [Class; 38] = [
     },
     Class { name: "strong mode, killed processes and partitions", kills: true, event: Event::Cut, ..STRONG },
     Class { name: "strong mode and clean stops", event: Event::Stop, ..STRONG },
+    Class { name: "pipelines and killed processes", clients: Clients::Pipelines, kills: true, ..CALM },
+    Class { name: "pipelines and clean stops", clients: Clients::Pipelines, event: Event::Stop, ..CALM },
     Class { name: "stocks, partitions and killed processes", loses: true, event: Event::Cut, ..STOCKS },
     Class { name: "stocks and power cuts", power: true, event: Event::Cut, ..STOCKS },
     Class { name: "stocks and restored old directories", event: Event::Backup, ..STOCKS },
@@ -281,6 +285,7 @@ fn play(world: &mut World) -> Result<(), String> {
         Clients::Homes => world.check_homes()?,
         Clients::Stocks => world.check_stocks()?,
         Clients::Strong => world.check_logs()?,
+        Clients::Pipelines => world.check_pipelines()?,
         _ => {}
     }
     world.check()?;
@@ -303,6 +308,7 @@ impl World {
             Clients::Homes => self.use_home(site),
             Clients::Stocks => self.use_stock(site),
             Clients::Strong => self.use_strong(site),
+            Clients::Pipelines => self.use_pipelines(site),
             _ => self.operate(site),
         }
     }

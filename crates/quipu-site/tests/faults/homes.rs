@@ -43,7 +43,7 @@ pub(crate) struct Handed {
     /// The fencing tokens of the holders, each with the time at which it was received.
     pub(crate) fences: Vec<(u64, i64)>,
     /// The number of calls whose site was killed, so that an element can be lost.
-    killed: usize,
+    pub(crate) killed: usize,
 }
 
 impl Handed {
@@ -339,6 +339,7 @@ impl World {
         let takes =
             |call: &Call| ["SPOP", "LPOP", "BLPOP", "BRPOP"].iter().any(|name| call.line.starts_with(name));
         self.handed.killed += ended.filter(|(_, call)| takes(call)).count();
+        self.handed.killed += self.pipelines.end_incarnation(incarnation);
     }
 
     /// Ends the calls of a site that has loaded a snapshot. It must tell each client that the outcome is unknown.

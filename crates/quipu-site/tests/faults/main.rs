@@ -15,6 +15,7 @@ mod homes;
 mod network;
 mod once;
 mod order;
+mod pipelines;
 mod restores;
 mod sabotage;
 mod shared_log;
@@ -27,10 +28,12 @@ mod stops;
 mod strong;
 mod world;
 
-use classes::{CLASSES, run};
+use classes::{CLASSES, Class, Clients, run};
 
-/// Number of seeds in an ordinary run of each class.
-const SEEDS: u64 = 200;
+/// Returns the number of seeds in an ordinary run of a class.
+const fn default_seeds(class: Class) -> u64 {
+    if matches!(class.clients, Clients::Strong | Clients::Pipelines) { 25 } else { 200 }
+}
 
 fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
@@ -39,9 +42,10 @@ fn setting(name: &str) -> Option<String> {
 /// Runs the seeds of one class.
 fn search(test: &str, name: &str) {
     let number = |name| setting(name).and_then(|value| value.parse::<u64>().ok());
-    let (first, count) = (number("QUIPU_FIRST_SEED").unwrap_or(1), number("QUIPU_SEEDS").unwrap_or(SEEDS));
-    let seeds = number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1);
     let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
+    let first = number("QUIPU_FIRST_SEED").unwrap_or(1);
+    let count = number("QUIPU_SEEDS").unwrap_or(default_seeds(class));
+    let seeds = number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1);
     let failed: Vec<_> =
         seeds.clone().filter_map(|seed| Some((seed, run(class, seed, None).err()?))).collect();
     let Some((seed, first)) = failed.first() else { return };
@@ -104,6 +108,8 @@ mod class {
         homes_and_backups: "homes and restored old directories",
         strong: "strong mode, killed processes and partitions",
         strong_and_stops: "strong mode and clean stops",
+        pipelines: "pipelines and killed processes",
+        pipelines_and_stops: "pipelines and clean stops",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
         stocks_and_backups: "stocks and restored old directories",

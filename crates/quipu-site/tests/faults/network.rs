@@ -5,7 +5,24 @@ use quipu_site::{Input, Message};
 
 use crate::world::World;
 
+/// The messages that one direction of a link holds back, in order.
+#[derive(Default)]
+pub(crate) struct Delay {
+    /// The time at which they travel on.
+    pub(crate) until: u64,
+    pub(crate) messages: Vec<Vec<u8>>,
+}
+
 impl World {
+    /// Holds the messages of one direction back for some milliseconds.
+    pub(crate) fn delay(&mut self, from: usize, to: usize, millis: u64) {
+        self.trace(|| format!("messages from s{from} to s{to} wait for {millis} ms"));
+        let delay = self.delays.entry((from, to)).or_default();
+        delay.until = self.now + millis;
+        let on_their_way = self.network.extract_if(.., |(one, other, _)| (*one, *other) == (from, to));
+        delay.messages.extend(on_their_way.map(|(.., message)| message));
+    }
+
     pub(crate) fn send(&mut self, from: usize, to: usize, message: Vec<u8>) {
         let name = self.places[from].name.clone();
         let message = match self.sabotage {
@@ -19,6 +36,9 @@ impl World {
                 self.unlink(from, to);
             }
             return;
+        }
+        if let Some(delay) = self.delays.get_mut(&(from, to)) {
+            return delay.messages.push(message);
         }
         // A snapshot needs a connection that keeps order, as TCP does.
         if self.class.loses && !is_snapshot {
@@ -34,6 +54,9 @@ impl World {
 
     /// Delivers a message: the next one of a random connection, or any if messages overtake each other.
     pub(crate) fn deliver(&mut self) -> bool {
+        for ((from, to), delay) in self.delays.extract_if(.., |_, delay| delay.until <= self.now) {
+            self.network.extend(delay.messages.into_iter().map(|message| (from, to, message)));
+        }
         if self.network.is_empty() || self.rng.bool() {
             return self.serve_shared_log() || !self.network.is_empty();
         }

@@ -39,7 +39,8 @@ impl World {
                 self.problem.get_or_insert(format!("a stop waits in vain until {wait_for}"));
                 return;
             }
-            self.now += 20;
+            // Delays last for seconds.
+            self.now += if self.delays.is_empty() { 20 } else { 200 };
             self.running().into_iter().for_each(|site| self.round(site));
             while self.deliver() {}
         }

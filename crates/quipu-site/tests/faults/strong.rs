@@ -80,9 +80,8 @@ impl Logs {
 }
 
 impl World {
-    /// Puts the keys that begin with `xs` into strong mode, at sites whose clocks differ.
+    /// Puts the keys that begin with `xs` into strong mode.
     pub(crate) fn begin_strong(&mut self) {
-        self.skew_clocks();
         assert_eq!(self.call(0, "QUIPU.CONSISTENCY xs STRONG"), Reply::Status("OK".into()));
         self.calm().expect("no fault has happened");
     }
@@ -148,7 +147,8 @@ impl World {
         true
     }
 
-    fn reply_to_access(&mut self, at: usize, index: usize, reply: Reply) {
+    /// Records the reply that a client of a site gets.
+    pub(crate) fn reply_to_access(&mut self, at: usize, index: usize, reply: Reply) {
         self.trace(|| format!("s{at}: access {index} -> {reply:?}"));
         self.commit(at);
         if let Err(problem) = self.logs.complete(index, reply) {

@@ -2,7 +2,7 @@
 //!
 //! The rules of the protocol are those of [`Site`]. The world only carries out its effects, more or less reliably.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
@@ -13,6 +13,8 @@ use crate::classes::{Class, Clients, Event};
 use crate::disk::Directory;
 use crate::history::History;
 use crate::homes::Handed;
+use crate::network::Delay;
+use crate::pipelines::Pipelines;
 use crate::sabotage::Sabotage;
 use crate::shared_log::SharedLog;
 use crate::stock::Escrow;
@@ -39,6 +41,7 @@ pub(crate) struct World {
     pub(crate) handed: Handed,
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
+    pub(crate) pipelines: Pipelines,
     /// Values that had expired: no site showed them any more, although all sites knew them.
     pub(crate) expired: BTreeSet<(usize, usize)>,
     pub(crate) shared_log: SharedLog,
@@ -48,6 +51,8 @@ pub(crate) struct World {
     links: BTreeSet<(usize, usize)>,
     /// Directions that lose everything, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
+    /// Directions that hold their messages back, by sender and receiver.
+    pub(crate) delays: BTreeMap<(usize, usize), Delay>,
     /// The incarnations of copied directories that ran under the name of the original. They are no members.
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
@@ -79,6 +84,13 @@ pub(crate) struct Place {
     pub(crate) only_reads: bool,
 }
 
+impl Place {
+    /// Returns the incarnation of the running site.
+    pub(crate) fn incarnation(&self) -> ReplicaId {
+        self.site.as_ref().expect("the site runs").store.id()
+    }
+}
+
 impl World {
     pub(crate) fn new(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Self {
         let mut world = Self {
@@ -91,11 +103,13 @@ impl World {
             handed: Handed::default(),
             escrow: Escrow::default(),
             logs: Logs::default(),
+            pipelines: Pipelines::default(),
             expired: BTreeSet::new(),
             shared_log: SharedLog::default(),
             network: Vec::new(),
             links: BTreeSet::new(),
             cuts: BTreeSet::new(),
+            delays: BTreeMap::new(),
             twins: BTreeSet::new(),
             hopeless: None,
             has_merged: false,
@@ -123,7 +137,11 @@ impl World {
         }
         match class.clients {
             Clients::Homes => world.begin_homes(),
-            Clients::Strong => world.begin_strong(),
+            Clients::Strong => {
+                world.skew_clocks();
+                world.begin_strong();
+            }
+            Clients::Pipelines => world.begin_strong(),
             _ => {}
         }
         (world.class, world.sabotage) = (class, sabotage);
@@ -247,6 +265,7 @@ impl World {
         }
         if let Some(site) = self.places[at].site.take() {
             self.drop_calls(site.store.id());
+            self.replace_connection(at);
             self.history.0.retain(|one| one.incarnation != site.store.id() || one.frame.is_some());
         }
     }
@@ -364,6 +383,7 @@ impl World {
             }
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
             Effect::Answer(number, outcome) if self.end_access(at, number, &outcome) => {}
+            Effect::Answer(number, outcome) if self.end_pipelined(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
             Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position),
@@ -402,6 +422,8 @@ impl World {
     pub(crate) fn unlink(&mut self, at: usize, other: usize) {
         if self.links.remove(&(at.min(other), at.max(other))) {
             self.network.retain(|(from, to, _)| (*from, *to) != (at, other) && (*from, *to) != (other, at));
+            self.delays.remove(&(at, other));
+            self.delays.remove(&(other, at));
             self.site_unlinked(at, other);
             self.site_unlinked(other, at);
         }
@@ -441,6 +463,7 @@ impl World {
     /// Ends all faults and waits until all sites have the same version.
     pub(crate) fn calm(&mut self) -> Result<(), String> {
         self.cuts.clear();
+        self.delays.values_mut().for_each(|delay| delay.until = 0);
         self.class.loses = false;
         for at in 0..self.places.len() {
             if self.places[at].site.is_none() {
