@@ -204,6 +204,8 @@ impl FuzzSite {
             | Message::Subscribers(_)
             | Message::SyncRequest(_)
             | Message::Synced(_)
+            | Message::Subscriptions { .. }
+            | Message::ShardPublished { .. }
             | Message::ReadKeys(_) => {}
         }
     }

@@ -68,15 +68,16 @@ mod testing;
 mod wal;
 
 pub use clock::ClockState;
+pub use home::channels::TopicHomes;
 pub use home::executor::Guard;
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Hello, IN_SYNC, Input, Message,
-    Now, Outcome, READERS, Reading, Reason, SnapshotStep, StoredMessage, Task, begins_batch,
+    Now, Outcome, Publication, Reading, Reason, SnapshotStep, StoredMessage, Task, TopicKind, begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
-pub use replication::{Backlog, Peer, Syncs};
+pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{Opened, Site};
 pub use wal::{Entry, MemoryWal, Wal};

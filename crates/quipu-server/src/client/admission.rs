@@ -1,5 +1,6 @@
 //! The checks before a command: whether it runs, waits or is refused.
 
+use quipu_site::{Place, Publication};
 use quipu_store::{CommandSpec, ScriptSource, Store, flag};
 use tokio::time::sleep;
 
@@ -116,10 +117,12 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
         session.transaction().commands().any(|(command, args)| may_publish(store, command, args))
     } else if session.transaction().is_open() {
         false
-    } else if command.publishes() {
-        let bypasses =
-            !shard.feeds(global).any(Feed::holds_publishers) && shard.links.bypasses_full_queues(args[1]);
-        global.broker.congestion().pressure().is_full && !bypasses
+    } else if let Some(message) = Publication::of_call(args) {
+        let bypasses = !shard.feeds(global).any(Feed::holds_publishers)
+            && shard.links.bypasses_full_queues(message, shard.site.audience());
+        let pressure = global.broker.congestion().pressure();
+        let is_forwarded = || shard.site.place_of_pubsub(args) != Place::Everywhere;
+        pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
     } else {
         may_publish(store, command, args)
     }
@@ -136,7 +139,7 @@ fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) 
     };
     let is_publish = |text: &[u8]| text.eq_ignore_ascii_case(b"publish");
     code.is_some_and(|code| code.windows(7).any(is_publish))
-        || args.iter().any(|arg| is_publish(arg.as_ref()))
+        || args.iter().map(AsRef::as_ref).any(|arg| is_publish(arg) || arg.eq_ignore_ascii_case(b"spublish"))
 }
 
 /// Waits to retry a throttled command. A queue either drains or stalls, and each tick notices the latter.

@@ -1,7 +1,7 @@
 //! The way of a client's command, in order:
 //!
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
-//! 2. `pipeline.rs` parses commands for `session.rs`, which can queue them (`transaction.rs`).
+//! 2. `pipeline.rs` parses commands for `session.rs`, which has a `transaction.rs` and `subscriptions.rs`.
 //! 3. `admission.rs` refuses or delays it. `fan_out.rs` chooses its shards.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes.
@@ -16,5 +16,6 @@ mod fan_out;
 pub(crate) mod listen;
 mod pipeline;
 pub(crate) mod session;
+mod subscriptions;
 mod transaction;
 mod wait_for;

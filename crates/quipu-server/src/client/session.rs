@@ -14,17 +14,17 @@ mod script;
 
 use std::rc::Rc;
 
-use quipu_site::Task;
+use quipu_site::{Task, TopicKind};
 use quipu_store::{CommandSpec, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::commands;
 use super::pipeline::{OUTPUT, Stop};
+use super::subscriptions::{SubscriptionCall, Subscriptions};
 use super::transaction::{Queued, Transaction};
 use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
 use crate::net::resp::Writer;
-use crate::pubsub::channels::Subscriptions;
 use crate::registry::{Buffer, Client, ClientState, Outgoing, Push};
 use crate::server::{Server, ShardMoved, Shards};
 use crate::shard::{Global, Shard};
@@ -95,7 +95,7 @@ impl Session {
             is_authorized: server.acl.users().is_open(),
             database: 0,
             transaction: Transaction::default(),
-            subscriptions: Subscriptions::default(),
+            subscriptions: Subscriptions::new(client),
             dependencies: Dependencies::new(server.shards.first().range()),
             messages: client.open_queue(),
             stop: None,
@@ -253,58 +253,16 @@ impl Session {
         self.show_state();
     }
 
-    pub(super) fn subscribe(
+    /// Joins or leaves topics, and confirms each.
+    pub(super) fn change_subscriptions(
         &mut self,
-        shard: &mut Shard,
-        global: &mut Global,
-        is_pattern: bool,
-        name: &[u8],
-    ) {
-        if global.broker.subscribe(&mut self.subscriptions, is_pattern, name, &self.client) {
-            shard.note_subscribers(global.broker.channels(), is_pattern, name, true);
-        }
-        self.confirm(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name));
-    }
-
-    /// Removes the subscriptions with these names, or all if there are no names, and confirms each.
-    pub(super) fn unsubscribe(
-        &mut self,
-        shard: &mut Shard,
-        global: &mut Global,
-        is_pattern: bool,
-        names: &[&[u8]],
-    ) {
-        let kind = if is_pattern { "punsubscribe" } else { "unsubscribe" };
-        let names = match names {
-            [] => self.subscriptions.list(is_pattern),
-            _ => names.iter().map(|name| name.to_vec()).collect(),
-        };
-        if names.is_empty() {
-            self.confirm(kind, None);
-        }
-        for name in names {
-            self.remove_subscription(shard, global, is_pattern, &name);
-            self.confirm(kind, Some(&name));
-        }
-    }
-
-    fn remove_subscription(&mut self, shard: &mut Shard, global: &mut Global, is_pattern: bool, name: &[u8]) {
-        if global.broker.unsubscribe(&mut self.subscriptions, is_pattern, name, self.client.id) {
-            shard.note_subscribers(global.broker.channels(), is_pattern, name, false);
-        }
-    }
-
-    fn confirm(&mut self, kind: &str, name: Option<&[u8]>) {
-        let (names, patterns) = self.subscriptions.counts();
+        server: &mut Server,
+        call: SubscriptionCall<'_>,
+    ) -> commands::Result<()> {
+        self.subscriptions.change(server, call, self.transaction.is_running(), &mut self.out)?;
         self.has_messages = true;
-        self.out.push(3);
-        self.out.bulk(kind.as_bytes());
-        match name {
-            Some(name) => self.out.bulk(name),
-            None => self.out.null(),
-        }
-        self.out.integer(i64::try_from(names + patterns).unwrap_or(i64::MAX));
         self.show_state();
+        Ok(())
     }
 
     /// Returns the shard of a range for a command. The client's replies then wait for its WAL.
@@ -417,11 +375,7 @@ impl Session {
         self.abandon(server);
         self.abandon_forwarded(server);
         self.reads_here = false;
-        for is_pattern in [false, true] {
-            for name in self.subscriptions.list(is_pattern) {
-                self.remove_subscription(server.shards.first_mut(), &mut server.global, is_pattern, &name);
-            }
-        }
+        self.subscriptions.clear(server);
         server.monitors.remove(self.client.id);
         // The changes of a paused script stay, as after an error.
         if server.global.script.end(self.client.id).is_some() {
@@ -447,10 +401,11 @@ impl Session {
 
     /// Updates the state that `CLIENT LIST` shows.
     fn show_state(&self) {
-        let (names, patterns) = self.subscriptions.counts();
+        let [names, patterns, shard_channels] = TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
         let state = ClientState {
             names,
             patterns,
+            shard_channels,
             queued: self.transaction.queued(),
             is_resp3: self.out.is_resp3,
             database: self.database,
@@ -504,9 +459,10 @@ impl Session {
                 self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
             }
             Push::NoRedirect(_) | Push::Rest => {}
-            Push::Published { pattern, channel, payload } => {
+            Push::Published { is_sharded, pattern, channel, payload } => {
+                let kind: &[u8] = if *is_sharded { b"smessage" } else { b"message" };
                 self.out.push(if pattern.is_some() { 4 } else { 3 });
-                self.out.bulk(if pattern.is_some() { b"pmessage" } else { b"message" });
+                self.out.bulk(if pattern.is_some() { b"pmessage" } else { kind });
                 if let Some(pattern) = pattern {
                     self.out.bulk(pattern);
                 }

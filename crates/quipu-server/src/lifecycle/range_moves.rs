@@ -111,6 +111,9 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let (policy, samples) = server.shards.first().site.store.eviction.policy();
     shard.site.store.set_policy(policy, samples);
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
+    for (kind, name, _) in server.global.broker.channels().subscribers() {
+        shard.site.audience_mut().note(kind, name, true);
+    }
     server.shards.add(shard);
     // The new shard needs the rules for scripts.
     server.read_users();

@@ -1,6 +1,6 @@
 //! The state of the links to other sites, without sockets. `replication` moves the bytes.
 //!
-//! - `state.rs`: one link. `subscribers.rs`: the subscribers at its other end.
+//! - `state.rs`: one link.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 //!
 //! Imports: `clock`, `logging`, `net`, `pubsub`.
@@ -9,7 +9,6 @@ mod chunks;
 pub(crate) mod fuzzing;
 mod queues;
 pub(crate) mod state;
-mod subscribers;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -18,7 +17,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Hello, Message, Site};
+use quipu_site::{Audience, Hello, Publication};
 use tokio::sync::Notify;
 
 use crate::clock::steady;
@@ -74,16 +73,16 @@ impl Links {
     }
 
     /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
-    pub(crate) fn add(&mut self, theirs: &Hello, is_encrypted: bool, channels: &Channels) -> Rc<Notify> {
+    pub(crate) fn add(&mut self, theirs: &Hello, is_encrypted: bool) -> Rc<Notify> {
         let name = NodeName::new(&theirs.site);
         let previous = self.ended.remove(&name).unwrap_or_default();
-        let link = Link::new(theirs.formats.1, is_encrypted, previous, channels);
+        let link = Link::new(theirs.formats.1, is_encrypted, previous);
         self.active.entry(name).insert_entry(link).get().waker()
     }
 
-    pub(crate) fn remove(&mut self, name: NodeName, channels: &Channels) {
+    pub(crate) fn remove(&mut self, name: NodeName, audience: &Audience, channels: &Channels) {
         if let Some(link) = self.active.remove(&name) {
-            self.ended.insert(name, link.finish(name, channels));
+            self.ended.insert(name, link.finish(name, audience, channels));
         }
     }
 
@@ -97,15 +96,6 @@ impl Links {
         self.ended.values_mut().for_each(|ended| ended.tick(now));
     }
 
-    /// Forgets the subscribers at unlinked sites that are no longer members.
-    pub(crate) fn retain_members(&mut self, site: &Site) {
-        if !self.ended.is_empty() {
-            let members = site.members();
-            let gone = self.ended.iter_mut().filter(|(name, _)| !members.contains_key(name.as_str()));
-            gone.for_each(|(_, ended)| ended.forget_subscribers());
-        }
-    }
-
     /// Returns the memory of the messages to and from other sites, in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.all().map(Link::memory).chain(self.ended.values().map(EndedLink::memory)).sum()
@@ -115,24 +105,21 @@ impl Links {
         self.all().map(Link::pressure).fold(Pressure::default(), Pressure::or)
     }
 
-    /// Returns true if some queues are full, and their sites have no subscribers of a channel.
-    pub(crate) fn bypasses_full_queues(&self, channel: &[u8]) -> bool {
-        let mut full = self.all().filter(|link| link.pressure().is_full).peekable();
-        full.peek().is_some() && full.all(|link| !link.subscribers.may_receive(channel))
+    /// Returns true if some queues are full, and their sites have no receivers of a message.
+    pub(crate) fn bypasses_full_queues(&self, message: Publication<'_>, audience: &Audience) -> bool {
+        let mut full = self.iter().filter(|(_, link)| link.pressure().is_full).peekable();
+        full.peek().is_some()
+            && full.all(|(name, _)| !audience.may_receive(name, message.kind, message.channel))
     }
 
-    /// Queues a published message for all linked sites.
-    pub(crate) fn publish(&mut self, channel: &[u8], message: &Message<'_>, channels: &Channels) {
-        for link in self.all_mut() {
-            if link.admits(channel, channels) {
-                link.push_published(message.encode());
-            }
+    /// Queues a published message for all linked sites, and accounts for it at the others.
+    pub(crate) fn publish(&mut self, message: Publication<'_>, audience: &Audience, channels: &Channels) {
+        for (name, link) in &mut self.active {
+            link.publish(*name, message, audience, channels);
         }
-        self.miss_at_unlinked(channel, channels);
-    }
-
-    /// Accounts for a published message that the sites without a link do not get.
-    pub(crate) fn miss_at_unlinked(&mut self, channel: &[u8], channels: &Channels) {
-        self.ended.values_mut().for_each(|ended| ended.miss(channel, channels));
+        for (name, ended) in &mut self.ended {
+            ended.miss(message.channel);
+            channels.count_dropped(u64::from(audience.has_receiver(*name, message.kind, message.channel)));
+        }
     }
 }

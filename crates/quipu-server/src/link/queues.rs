@@ -15,8 +15,9 @@ pub(crate) const CHUNK: usize = 16 << 10;
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
 
-/// The classes that share the window, in the order of their turns.
-const SHARING: [Class; 3] = [Class::Request, Class::Data, Class::PubSub];
+/// The classes that share the window, in the order of their turns. Unless the link is saturated, a message
+/// thus precedes a later request of its publisher, and the result of the request that has published it.
+const SHARING: [Class; 3] = [Class::PubSub, Class::Request, Class::Data];
 
 #[derive(Default)]
 struct SendQueue {
@@ -38,6 +39,8 @@ pub(crate) struct SendQueues {
     sends_whole: bool,
     /// The beginning of a frame that the other end has in part, and the length of that part.
     resume: Option<(Vec<u8>, usize)>,
+    /// The Pub/Sub messages whose writes may not be committed yet. They already count for their queue.
+    unstamped: Vec<Vec<u8>>,
     /// The Pub/Sub messages in flight, each with its end position. They still count for their queue.
     unacked: VecDeque<(u64, Vec<u8>)>,
 }
@@ -52,6 +55,23 @@ impl SendQueues {
         queue.memory += memory_of(&message);
         queue.small += small_memory_of(&message);
         queue.messages.push_back(message);
+    }
+
+    /// Adds a Pub/Sub message that may be sent after the next [stamp](Self::stamp).
+    pub(crate) fn push_unstamped(&mut self, message: Vec<u8>) {
+        self.by_class[Class::PubSub as usize].memory += memory_of(&message);
+        self.unstamped.push(message);
+    }
+
+    /// Lets the unstamped messages be sent, after their stamp. They need none if the previous one covers them.
+    pub(crate) fn stamp(&mut self, stamp: Option<Vec<u8>>) {
+        let messages = std::mem::take(&mut self.unstamped);
+        self.by_class[Class::PubSub as usize].memory -= messages.iter().map(memory_of).sum::<usize>();
+        stamp.into_iter().chain(messages).for_each(|message| self.push(Class::PubSub, message));
+    }
+
+    pub(crate) const fn has_unstamped(&self) -> bool {
+        !self.unstamped.is_empty()
     }
 
     pub(crate) fn has(&self, class: Class) -> bool {
@@ -97,6 +117,9 @@ impl SendQueues {
                 batch = self.append(class, batch, position)?;
             }
         }
+        if self.is_empty() {
+            self.turn = 0;
+        }
         Ok(batch)
     }
 
@@ -113,7 +136,7 @@ impl SendQueues {
     /// Returns the Pub/Sub messages that the other end has not acknowledged.
     pub(crate) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
         let sent = self.unacked.iter().map(|(_, message)| message);
-        sent.chain(&self.by_class[Class::PubSub as usize].messages).map(Vec::as_slice)
+        sent.chain(&self.by_class[Class::PubSub as usize].messages).chain(&self.unstamped).map(Vec::as_slice)
     }
 
     /// Appends the next message or chunk of a class.

@@ -5,12 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Backlog, Class, Message, Reason};
+use quipu_site::{Audience, Backlog, Class, Message, Publication, Reason, TopicKind};
 use tokio::sync::Notify;
 
 use super::chunks::Chunks;
 use super::queues::{CHUNK, SendQueues};
-use super::subscribers::Subscribers;
 use super::window::Window;
 use crate::clock::steady;
 use crate::net::framing::{damaged, frame, link_error};
@@ -42,7 +41,6 @@ const STALL_TIMEOUT: u64 = 6000;
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 #[derive(Default)]
 pub(crate) struct Link {
-    pub(crate) subscribers: Subscribers,
     is_encrypted: bool,
     /// False if the other site has said that it does not evict keys.
     may_evict: bool,
@@ -53,6 +51,12 @@ pub(crate) struct Link {
     window: Window,
     chunks: Chunks,
     missed: Missed,
+    /// The stamp that the other site has last been sent.
+    stamp: Option<Rc<[u8]>>,
+    /// The memory of this site's published messages that wait at the other site for their writes.
+    held_there: usize,
+    /// The memory of the other site's messages that wait here, as last reported to it.
+    held_here: usize,
     /// The memory of the batch that is being written.
     writing: usize,
     /// The number of bytes processed since the handshake, and that number in the latest acknowledgement.
@@ -74,8 +78,6 @@ pub(crate) struct Link {
 /// The part of a link that outlasts its connection.
 #[derive(Default)]
 pub(super) struct EndedLink {
-    /// The subscribers that the site last reported.
-    subscribers: Subscribers,
     missed: Missed,
     chunks: Chunks,
     since: u64,
@@ -91,6 +93,8 @@ pub(crate) struct SiteStatus {
     pub(crate) may_evict: bool,
     /// True if the site has nothing more for this link.
     pub(crate) is_idle: bool,
+    /// The memory of the other site's published messages that wait here for their writes.
+    pub(crate) held: usize,
 }
 
 /// The writer's next step after a batch.
@@ -107,13 +111,15 @@ pub(crate) enum Received {
     Handled,
     /// An acknowledgement, which can change the backpressure.
     Ack { is_busy: bool },
+    /// A published message, a stamp or a barrier. They keep their order.
+    PubSub(Vec<u8>),
     /// A complete message for the site.
     Message(Vec<u8>),
 }
 
 impl Link {
     /// Begins a link to a site that reads formats up to `newest`.
-    pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink, channels: &Channels) -> Self {
+    pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink) -> Self {
         let has_signals = newest >= SIGNALS;
         let EndedLink { missed, chunks, .. } = if has_signals { previous } else { EndedLink::default() };
         let mut queues = SendQueues::new(has_signals);
@@ -121,7 +127,6 @@ impl Link {
             queues.push(Class::Heartbeat, resume.encode());
         }
         Self {
-            subscribers: Subscribers::new(channels, newest),
             is_encrypted,
             may_evict: true,
             has_signals,
@@ -135,19 +140,21 @@ impl Link {
     }
 
     /// Ends the link, and accounts for the published messages that are lost with it in both directions.
-    pub(super) fn finish(self, name: NodeName, channels: &Channels) -> EndedLink {
-        let Self { mut subscribers, queues, mut chunks, mut missed, is_closing, .. } = self;
+    pub(super) fn finish(self, name: NodeName, audience: &Audience, channels: &Channels) -> EndedLink {
+        let Self { queues, mut chunks, mut missed, is_closing, .. } = self;
         let now = steady();
-        for message in queues.undelivered() {
-            if missed.note_undelivered(message, now).is_some_and(|channel| subscribers.may_receive(channel)) {
-                channels.count_dropped(1);
-            }
-        }
+        let lost = queues.undelivered().filter_map(|message| missed.note_undelivered(message, now));
+        let awaited = lost.filter(|message| audience.may_receive(name, message.kind, message.channel));
+        channels.count_dropped(awaited.count() as u64);
         // The other site may have crashed, and could then never say what it has dropped.
         channels.end_source(name, !is_closing);
-        subscribers.end(is_closing);
         chunks.interrupt();
-        EndedLink { subscribers, missed, chunks, since: now }
+        EndedLink { missed, chunks, since: now }
+    }
+
+    /// Returns true if the other site is stopping, and has sent all published messages.
+    pub(crate) const fn is_closing(&self) -> bool {
+        self.is_closing
     }
 
     pub(crate) const fn is_encrypted(&self) -> bool {
@@ -171,8 +178,13 @@ impl Link {
     pub(super) const fn pressure(&self) -> Pressure {
         Pressure {
             is_overloaded_elsewhere: self.is_overloaded,
-            ..Pressure::of_queue(self.queues.memory_of(Class::PubSub), self.is_stalled)
+            ..Pressure::of_queue(self.queued(), self.is_stalled)
         }
+    }
+
+    /// Returns the memory of the published messages that the other site has not delivered yet.
+    const fn queued(&self) -> usize {
+        self.queues.memory_of(Class::PubSub).saturating_add(self.held_there)
     }
 
     /// Makes the link end. Its tasks find the reason with [`Link::check`].
@@ -199,50 +211,70 @@ impl Link {
         !std::mem::replace(&mut self.is_stalled, is_stalled) && is_stalled
     }
 
-    /// Queues a message of the site. Returns true for a published one, which can change the backpressure.
-    pub(crate) fn send(&mut self, message: Vec<u8>, channels: &Channels) -> bool {
+    /// Queues a message of the site.
+    pub(crate) fn send(&mut self, message: Vec<u8>) {
         let class = Class::of(&message);
-        if class == Class::PubSub
-            && let Some(Message::Published { channel, .. }) = Message::decode(&message)
-        {
-            if self.admits(channel, channels) {
-                self.push_published(message);
-            }
-            return true;
-        }
         if !self.has_signals && message.len() > MAX_WHOLE {
             self.fail("a message exceeds 1 GB, which the site's release cannot receive: install the newer Quipu there");
         } else if !(Message::is_periodic(&message) && self.queues.memory_of(class) >= MAX_PERIODIC) {
             self.queues.push(class, message);
         }
-        false
     }
 
-    /// Returns true if a message on a channel should be queued. Accounts for it if it is dropped.
-    pub(super) fn admits(&mut self, channel: &[u8], channels: &Channels) -> bool {
-        let queued = self.queues.memory_of(Class::PubSub);
-        if queued >= BUSY && !self.subscribers.may_receive(channel) {
-            return false;
+    /// Queues a published message for the site `name`, unless it is skipped or dropped.
+    pub(super) fn publish(
+        &mut self,
+        name: NodeName,
+        message: Publication<'_>,
+        audience: &Audience,
+        channels: &Channels,
+    ) {
+        let Publication { kind, channel, .. } = message;
+        let is_unknown = kind == TopicKind::ShardChannel && !self.has_signals;
+        if is_unknown || self.queued() >= BUSY && !audience.may_receive(name, kind, channel) {
+            return;
         }
-        let has_room = queued < if self.is_stalled { FULL } else { MAX_QUEUE };
-        if !has_room {
+        if self.queued() < if self.is_stalled { FULL } else { MAX_QUEUE } {
+            self.push_published(message.encode());
+        } else {
             channels.count_dropped(1);
             self.missed.note(channel, steady());
         }
-        has_room
+    }
+
+    /// Confirms a barrier of the site, behind the messages that were published so far.
+    pub(crate) fn confirm_barrier(&mut self, barrier: u64) {
+        if self.has_signals {
+            self.push_published(Signal::Barrier(barrier).encode());
+        }
     }
 
     /// Queues a Pub/Sub message. Subscribers that missed an earlier one are disconnected before it arrives.
-    pub(super) fn push_published(&mut self, message: Vec<u8>) {
+    fn push_published(&mut self, message: Vec<u8>) {
         self.push_missed();
-        self.queues.push(Class::PubSub, message);
+        self.queues.push_unstamped(message);
         self.wake.notify_one();
     }
 
     fn push_missed(&mut self) {
         if let Some(signal) = self.missed.take(steady).filter(|_| self.has_signals) {
-            self.queues.push(Class::PubSub, signal);
+            self.queues.push_unstamped(signal);
         }
+    }
+
+    /// Returns true if Pub/Sub messages wait for a [stamp](Self::stamp).
+    pub(crate) fn needs_stamp(&mut self) -> bool {
+        if !self.queues.has(Class::PubSub) {
+            self.push_missed();
+        }
+        self.queues.has_unstamped()
+    }
+
+    /// Lets the queued Pub/Sub messages be sent. `stamp` covers all writes that preceded them.
+    pub(crate) fn stamp(&mut self, stamp: Rc<[u8]>) {
+        let is_new = self.has_signals && self.stamp.as_ref() != Some(&stamp);
+        self.queues.stamp(is_new.then(|| stamp.to_vec()));
+        self.stamp = Some(stamp);
     }
 
     /// Tells the site that this one stops, after the published messages that still wait.
@@ -285,18 +317,12 @@ impl Link {
         &mut self,
         room: usize,
         status: SiteStatus,
-        channels: &Channels,
         now: u64,
     ) -> io::Result<(Vec<u8>, AfterBatch)> {
-        let SiteStatus { is_overloaded, is_busy, may_evict, is_idle } = status;
+        let SiteStatus { is_overloaded, is_busy, may_evict, is_idle, held } = status;
         let had_backlog = self.queues.has(Class::Data) || self.queues.has(Class::Request);
-        if !self.queues.has(Class::PubSub) {
-            self.push_missed();
-        }
-        if !self.queues.has(Class::Request)
-            && let Some(message) = self.subscribers.message(channels)
-        {
-            self.queues.push(Class::Request, message);
+        if self.has_signals && std::mem::replace(&mut self.held_here, held) != held {
+            self.queues.push(Class::Heartbeat, Signal::Holding(held as u64).encode());
         }
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
         if self.has_signals {
@@ -308,7 +334,7 @@ impl Link {
         self.writing = bytes.capacity();
         let next = if bytes.len() >= room {
             AfterBatch::AwaitAck
-        } else if is_idle && !had_backlog && self.queues.is_empty() && self.subscribers.are_sent() {
+        } else if is_idle && !had_backlog && self.queues.is_empty() {
             AfterBatch::AwaitProgress
         } else {
             AfterBatch::Continue
@@ -342,13 +368,8 @@ impl Link {
         }
     }
 
-    /// Handles a chunk, a signal or a published message of the site `name`. Returns other complete messages.
-    pub(crate) fn receive(
-        &mut self,
-        name: NodeName,
-        mut message: Vec<u8>,
-        channels: &Channels,
-    ) -> io::Result<Received> {
+    /// Handles a chunk or a signal about the link. Returns other complete messages.
+    pub(crate) fn receive(&mut self, mut message: Vec<u8>, channels: &Channels) -> io::Result<Received> {
         if let Some(Signal::Chunk { class, offset, length, bytes }) = Signal::decode(&message) {
             let Some(whole) = self.chunks.add(class, offset, length, bytes)? else {
                 return Ok(Received::Handled);
@@ -356,19 +377,18 @@ impl Link {
             message = whole;
         }
         if Signal::is_one(&message) {
-            return self.receive_signal(Signal::decode(&message).ok_or_else(damaged)?, channels);
+            let received = self.receive_signal(Signal::decode(&message).ok_or_else(damaged)?, channels)?;
+            return Ok(received.unwrap_or(Received::PubSub(message)));
         }
-        if Class::of(&message) == Class::PubSub
-            && let Some(Message::Published { channel, payload }) = Message::decode(&message)
-        {
+        if Class::of(&message) == Class::PubSub {
             self.is_closing = false;
-            channels.publish_from(Some(name), channel, payload);
-            return Ok(Received::Handled);
+            return Ok(Received::PubSub(message));
         }
         Ok(Received::Message(message))
     }
 
-    fn receive_signal(&mut self, signal: Signal<'_>, channels: &Channels) -> io::Result<Received> {
+    /// Handles a signal. Returns `None` for one that has its place among the published messages.
+    fn receive_signal(&mut self, signal: Signal<'_>, channels: &Channels) -> io::Result<Option<Received>> {
         match signal {
             Signal::Ack { received, is_overloaded, is_busy, may_evict } => {
                 let was_waiting = self.window.room(steady()) == 0 || !self.queues.is_empty();
@@ -378,7 +398,7 @@ impl Link {
                 if was_waiting {
                     self.wake.notify_one();
                 }
-                return Ok(Received::Ack { is_busy });
+                return Ok(Some(Received::Ack { is_busy }));
             }
             Signal::Resume { prefix, received } => self.queues.resume(prefix, received),
             Signal::Dropped { .. } => channels.disconnect_dropped(Some(signal)),
@@ -386,10 +406,12 @@ impl Link {
                 self.is_closing = true;
                 self.wake.notify_one();
             }
+            Signal::Holding(bytes) => self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX),
+            Signal::After { .. } | Signal::Barrier(_) => return Ok(None),
             // A chunk contains no chunk.
             Signal::Chunk { .. } => return Err(damaged()),
         }
-        Ok(Received::Handled)
+        Ok(Some(Received::Handled))
     }
 }
 
@@ -398,18 +420,13 @@ impl EndedLink {
         self.chunks.memory()
     }
 
-    /// Accounts for a published message that the site does not get.
-    pub(super) fn miss(&mut self, channel: &[u8], channels: &Channels) {
+    /// Remembers a channel on which the site has missed a message.
+    pub(super) fn miss(&mut self, channel: &[u8]) {
         self.missed.note(channel, steady());
-        channels.count_dropped(u64::from(self.subscribers.receivers_of(channel) > 0));
     }
 
     /// Drops an interrupted frame that is too old.
     pub(super) fn tick(&mut self, now: u64) {
         self.chunks.expire(now.saturating_sub(self.since));
-    }
-
-    pub(super) fn forget_subscribers(&mut self) {
-        self.subscribers.end(true);
     }
 }

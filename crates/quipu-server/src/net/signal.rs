@@ -42,6 +42,12 @@ pub(crate) enum Signal<'a> {
     },
     /// The site is stopping, and has sent all published messages.
     Closing,
+    /// The following published messages wait until the receiver has this encoded version of a range.
+    After { range: u16, version: &'a Bytes },
+    /// This many bytes of the other site's published messages wait here for their writes.
+    Holding(u64),
+    /// The messages before this signal were published before the site knew the subscribers of this barrier.
+    Barrier(u64),
 }
 
 impl<'a> Signal<'a> {

@@ -2,18 +2,22 @@
 
 use std::rc::Rc;
 
+use quipu_crdt::NodeName;
 use tokio::sync::Notify;
 
-use super::channels::{Channels, Subscriptions};
+use super::channels::Channels;
+use super::confirmations::{Confirmations, SubscriptionChange};
 use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
 use super::keyspace_events::Events;
+use crate::clock::steady;
 use crate::registry::Client;
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
 #[derive(Default)]
 pub(crate) struct Broker {
     channels: Channels,
+    confirmations: Confirmations,
     events: Events,
     congestion: Congestion,
     routes: Vec<Rc<Route>>,
@@ -23,26 +27,36 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Adds a subscription of a client. Returns true if it is new.
-    pub(crate) fn subscribe(
-        &mut self,
-        own: &mut Subscriptions,
-        is_pattern: bool,
-        name: &[u8],
-        client: &Rc<Client>,
-    ) -> bool {
-        own.add(&mut self.channels, is_pattern, name, client)
+    /// Changes a client's subscriptions now. The caller writes the reply.
+    pub(crate) fn apply(&mut self, client: &Rc<Client>, change: &SubscriptionChange) {
+        self.confirmations.abandon(client.id, &mut self.channels);
+        change.apply(client, &mut self.channels);
     }
 
-    /// Removes a subscription of a client. Returns true if it had it.
-    pub(crate) fn unsubscribe(
-        &mut self,
-        own: &mut Subscriptions,
-        is_pattern: bool,
-        name: &[u8],
-        client: u64,
-    ) -> bool {
-        own.remove(&mut self.channels, is_pattern, name, client)
+    /// Changes a client's subscriptions and sends it the reply, once its homes have confirmed this change and
+    /// the earlier ones. One of them must have a barrier.
+    pub(crate) fn defer(&mut self, client: &Rc<Client>, change: SubscriptionChange) {
+        self.confirmations.push(client, change, steady());
+    }
+
+    /// Returns the memory of a client's deferred changes in bytes, or 0 if it has none.
+    pub(crate) fn deferred(&self, client: u64) -> usize {
+        self.confirmations.memory_of(client)
+    }
+
+    pub(crate) fn confirm_barrier(&mut self, home: NodeName, barrier: u64) {
+        self.confirmations.confirm(home, barrier, &mut self.channels);
+    }
+
+    /// Disconnects the clients that wait for a home whose confirmation may be lost.
+    pub(crate) fn fail_barriers(&self, home: NodeName) {
+        self.confirmations.fail(home);
+    }
+
+    /// Applies the timeout of confirmations, and notices stalled queues.
+    pub(crate) fn tick(&mut self) {
+        self.confirmations.expire(steady());
+        self.measure_routes();
     }
 
     pub(crate) const fn events_mut(&mut self) -> &mut Events {
@@ -67,9 +81,9 @@ impl Broker {
         (std::mem::take(&mut self.new_routes), Rc::clone(&self.route_added))
     }
 
-    /// Queues an encoded message for all other servers, except those at some addresses.
-    pub(crate) fn relay(&mut self, message: &Rc<[u8]>, except: &[&str]) {
-        for route in self.routes.iter().filter(|route| !except.contains(&route.address.as_str())) {
+    /// Queues an encoded message for all other servers.
+    pub(crate) fn relay(&mut self, message: &Rc<[u8]>) {
+        for route in &self.routes {
             route.feed.push(Rc::clone(message), &self.channels);
         }
         self.measure_routes();

@@ -1,6 +1,6 @@
 //! Queues of published messages: backpressure on publishers, and the cases in which a message is dropped.
 //!
-//! The size of a link's Pub/Sub queue decides:
+//! The size of a link's Pub/Sub queue decides, with the messages that the other site [holds](super::held):
 //!
 //! | from | effect |
 //! |---|---|

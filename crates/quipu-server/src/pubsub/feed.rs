@@ -49,8 +49,13 @@ impl Feed {
         }
     }
 
-    /// Returns the next messages: at most `limit` bytes, or a single larger one.
-    pub(crate) fn take(&self, limit: usize) -> Vec<Rc<[u8]>> {
+    /// Returns the next messages: at most `limit` bytes, or a single larger one. The `stamps` precede them,
+    /// and are acknowledged like messages.
+    pub(crate) fn take(&self, limit: usize, mut stamps: Vec<Rc<[u8]>>) -> Vec<Rc<[u8]>> {
+        for stamp in &stamps {
+            self.insert(self.in_flight.get(), Rc::clone(stamp));
+            self.in_flight.update(|in_flight| in_flight + 1);
+        }
         // The list of dropped messages goes ahead of all messages that were not taken yet.
         if let Some(signal) = self.missed.borrow_mut().take(steady) {
             self.insert(self.in_flight.get(), signal.into());
@@ -64,7 +69,8 @@ impl Feed {
         };
         let taken: Vec<_> = messages.range(self.in_flight.get()..).take_while(fits).cloned().collect();
         self.in_flight.update(|in_flight| in_flight + taken.len());
-        taken
+        stamps.extend(taken);
+        stamps
     }
 
     /// Removes the oldest message, and returns it.
@@ -170,7 +176,7 @@ mod tests {
         feed.is_stalled.set(true);
         push();
         assert_eq!((feed.holds_publishers(), channels.losses().0, feed.len()), (false, 1, 3));
-        let [signal] = &feed.take(100)[..] else { panic!("the large message does not fit") };
+        let [signal] = &feed.take(100, Vec::new())[..] else { panic!("the large message does not fit") };
         assert!(
             matches!(Signal::decode(signal), Some(Signal::Dropped { channels, .. }) if **channels[0].0 == *b"news")
         );

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_site::Message;
+use quipu_site::Publication;
 use serde_bytes::Bytes;
 
 use crate::net::signal::Signal;
@@ -37,17 +37,15 @@ impl Missed {
         }
     }
 
-    /// Notes a Pub/Sub message that may not have arrived. Returns its channel if a client published it.
-    pub(crate) fn note_undelivered<'a>(&mut self, message: &'a [u8], now: u64) -> Option<&'a [u8]> {
+    /// Notes a Pub/Sub message that may not have arrived. Returns it if a client published it.
+    pub(crate) fn note_undelivered<'a>(&mut self, message: &'a [u8], now: u64) -> Option<Publication<'a>> {
         if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
             for (channel, _) in channels {
                 self.note(channel, now);
             }
             self.unlisted = unlisted.map(|_| now).or(self.unlisted);
         }
-        let Message::Published { channel, .. } = Message::decode(message)? else { return None };
-        self.note(channel, now);
-        Some(channel)
+        Publication::decode(message).inspect(|message| self.note(message.channel, now))
     }
 
     /// Takes the channels as an encoded signal, unless there are none.
@@ -63,5 +61,5 @@ impl Missed {
 }
 
 pub(crate) fn is_published(message: &[u8]) -> bool {
-    matches!(Message::decode(message), Some(Message::Published { .. }))
+    Publication::decode(message).is_some()
 }

@@ -54,6 +54,7 @@ pub(crate) struct ClientState {
     /// Channels and patterns that the client is subscribed to.
     pub(crate) names: usize,
     pub(crate) patterns: usize,
+    pub(crate) shard_channels: usize,
     /// Commands in its transaction, if one is open.
     pub(crate) queued: Option<usize>,
     pub(crate) is_resp3: bool,
@@ -104,7 +105,7 @@ impl Client {
     }
 
     pub(crate) const fn is_subscriber(&self) -> bool {
-        self.state.get().names + self.state.get().patterns > 0
+        self.state.get().names + self.state.get().patterns + self.state.get().shard_channels > 0
     }
 
     pub(crate) const fn command(&self) -> &'static str {
@@ -217,7 +218,7 @@ impl Client {
     /// Returns a line of `CLIENT LIST`, with its tracking flags and redirection. Unmeasured values are 0.
     pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
         let Self { id, address, local, profile, buffers, .. } = self;
-        let ClientState { names, patterns, queued, is_resp3, database } = self.state.get();
+        let ClientState { names, patterns, shard_channels, queued, is_resp3, database } = self.state.get();
         let flags = [
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
@@ -230,7 +231,7 @@ impl Client {
         let flags: String = flags.chain(tracking.chars()).collect();
         let flags = if flags.is_empty() { "N" } else { &flags };
         format!(
-            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
+            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub={shard_channels} multi={} qbuf={} \
          qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={redirect} \
          resp={} lib-name={} lib-ver={}\n",
             String::from_utf8_lossy(&profile.name.borrow()),
@@ -254,12 +255,14 @@ impl Client {
 #[derive(Clone, Debug)]
 pub(crate) enum Push {
     Published {
+        /// True for a message on a shard channel.
+        is_sharded: bool,
         /// The pattern that matched the channel, if any.
         pattern: Option<Rc<[u8]>>,
         channel: Rc<[u8]>,
         payload: Rc<[u8]>,
     },
-    /// An encoded line of `MONITOR`.
+    /// An encoded line of `MONITOR`, or the deferred reply to a change of subscriptions.
     Line(Rc<[u8]>),
     /// The invalidation of these keys, or of all, in a client-side cache.
     Stale {

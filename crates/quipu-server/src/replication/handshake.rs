@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Input, Message};
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message};
 use quipu_store::FrameError;
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
@@ -198,18 +198,12 @@ async fn run(
     let result = match linked {
         Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake = shard.with(|shard, global| {
-                shard.links.add(theirs, transport.tls().is_some(), global.broker.channels())
-            })?;
+            let wake = shard.get()?.links.add(theirs, transport.tls().is_some());
             let result = tokio::select! {
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(shard, &mut reader, name) => result,
             };
-            shard.with(|shard, global| {
-                shard.links.remove(name, global.broker.channels());
-                shard.update_congestion(global);
-                shard.step(global, Input::Unlinked(name));
-            })?;
+            shard.with(|shard, global| shard.end_link(global, name))?;
             result
         }
         Err(reason) => Err(link_error(reason)),

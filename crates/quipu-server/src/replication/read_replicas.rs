@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use async_nats::{Client, StatusCode, Subscriber};
 use futures_util::StreamExt;
+use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -16,6 +17,7 @@ use crate::nats::NatsSession;
 use crate::nats::error::{FailureKind, NatsError, failed};
 use crate::net::framing::frame;
 use crate::server::ShardHandle;
+use crate::server::handle::wait_for_script;
 
 /// The first format whose releases know batches. Earlier ones get each message on its own.
 const BATCH_FORMAT: u8 = 6;
@@ -78,9 +80,15 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
     loop {
         shard.with(|shard, global| shard.update_congestion(global))?;
         feed.ready().await;
-        let messages = feed.take(sender.limit);
-        let waiting = feed.len();
+        wait_for_script(shard.server()).await;
         let format = shard.get()?.site.store.format();
+        // Each batch has a stamp, because a read replica can begin to listen at any time.
+        let stamp = shard.with(|shard, global| {
+            shard.commit(global);
+            (format >= BATCH_FORMAT).then(|| shard.stamp())
+        })?;
+        let messages = feed.take(sender.limit, stamp.into_iter().collect());
+        let waiting = feed.len();
         let has_receiver = if format >= BATCH_FORMAT {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
@@ -193,15 +201,18 @@ pub(crate) async fn receive_all(
     }
     let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
-        let global = shard.global();
-        let channels = global.broker.channels();
+        let disconnect_all = || shard.global().broker.channels().disconnect_all();
+        let receive = |site: &str, message: &[u8]| {
+            shard.with(|shard, global| shard.receive_published(global, NodeName::new(site), message.to_vec()))
+        };
         let now = steady();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
-            channels.receive_from_feed(&message.payload);
+            // A single message names no site, and has no stamp.
+            receive("", &message.payload)?;
             continue;
         };
         let Ok(batch) = postcard::from_bytes::<PublishedBatch<'_>>(batch) else {
-            channels.disconnect_all();
+            disconnect_all();
             continue;
         };
         let count = sources.len();
@@ -209,13 +220,13 @@ pub(crate) async fn receive_all(
         let has_timed_out = sources.len() < count;
         let (is_whole, content) = sources.entry(batch.site.to_owned()).or_default().add(&batch, now);
         if has_timed_out || !is_whole {
-            channels.disconnect_all();
+            disconnect_all();
         }
         let mut rest = &content[..];
         while let Some((length, more)) = rest.split_first_chunk()
             && let Some((message, more)) = more.split_at_checked(u32::from_le_bytes(*length) as usize)
         {
-            channels.receive_from_feed(message);
+            receive(batch.site, message)?;
             rest = more;
         }
     }

@@ -1,14 +1,16 @@
 //! Messages for the cluster's other servers. As in Redis Cluster, all subscribers get them.
 //!
 //! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply is a receipt.
+//! The receipt for a stamp comes once the other server has those writes, if it holds their range.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Message;
+use quipu_site::Publication;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
@@ -16,10 +18,12 @@ use super::handshake;
 use crate::clock::steady;
 use crate::net::framing::{SILENCE, with_timeout};
 use crate::net::resp::{encode, write_command};
+use crate::net::signal::Signal;
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::pubsub::feed::{Feed, Route};
 use crate::pubsub::missed::is_published;
-use crate::server::ServerHandle;
+use crate::server::handle::wait_for_script;
+use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
 
 /// The size of one write, in bytes.
@@ -109,12 +113,16 @@ impl RelayConnection<'_> {
     }
 
     async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
+        let mut sent_stamps = BTreeMap::new();
         loop {
             self.feed.ready().await;
+            wait_for_script(self.server).await;
+            let stamps = new_stamps(&mut self.server.borrow_mut(), &mut sent_stamps);
             let mut commands = Vec::new();
-            for message in self.feed.take(BATCH) {
-                let args: &[&[u8]] = match Message::decode(&message) {
-                    Some(Message::Published { channel, payload }) => &[b"QUIPU.RELAY", channel, payload],
+            for message in self.feed.take(BATCH, stamps) {
+                let args: &[&[u8]] = match (Publication::decode(&message), Signal::decode(&message)) {
+                    (Some(Publication { channel, payload, .. }), _) => &[b"QUIPU.RELAY", channel, payload],
+                    (_, Some(Signal::After { .. })) => &[b"QUIPU.RELAY", b"", &message, b"AFTER"],
                     _ => &[b"QUIPU.RELAY", b"", &message, b"DROPPED"],
                 };
                 write_command(&mut commands, args)?;
@@ -138,7 +146,7 @@ impl RelayConnection<'_> {
             let was_full = self.feed.holds_publishers();
             let message = self.feed.acknowledge().unwrap_or_default();
             self.progress.update(|progress| progress + 1);
-            // Earlier releases refuse the list of dropped messages.
+            // Earlier releases refuse stamps and the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
                 self.feed.note_dropped(&message, global.broker.channels());
                 global.logger.link_state(self.place, &reply[1..]);
@@ -159,6 +167,19 @@ impl RelayConnection<'_> {
             idle = if was_waiting && self.progress.get() == before { idle + 1 } else { 0 };
         }
     }
+}
+
+/// Commits all shards, and returns the stamps that differ from those that were `sent` for their ranges.
+fn new_stamps(server: &mut Server, sent: &mut BTreeMap<u16, Rc<[u8]>>) -> Vec<Rc<[u8]>> {
+    let mut stamps = Vec::new();
+    for shard in server.shards.iter_mut() {
+        shard.commit(&mut server.global);
+        let stamp = shard.stamp();
+        if sent.insert(shard.range(), Rc::clone(&stamp)).as_ref() != Some(&stamp) {
+            stamps.push(stamp);
+        }
+    }
+    stamps
 }
 
 async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {

@@ -129,26 +129,31 @@ fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Res
         shard.site.note_backlog(name, link.offer(now));
         shard.commit(global);
         shard.step(global, Input::Room(name, BATCH));
+        shard.stamp_link(name);
     }
     let status = SiteStatus {
         is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
         may_evict: shard.may_evict(&global.config),
         is_idle: is_busy || shard.site.peer(name).is_none_or(Peer::is_idle),
+        held: shard.held_from(name),
     };
     let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
     link.check()?;
-    link.take_batch(room, status, global.broker.channels(), now)
+    link.take_batch(room, status, now)
 }
 
 fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
     let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
-    let received = link.receive(name, bytes, global.broker.channels())?;
-    if let Received::Ack { is_busy } = received {
-        if is_busy {
-            shard.site.note_alive(name);
+    match link.receive(bytes, global.broker.channels())? {
+        Received::Ack { is_busy } => {
+            if is_busy {
+                shard.site.note_alive(name);
+            }
+            shard.update_congestion(global);
         }
-        shard.update_congestion(global);
+        Received::PubSub(message) => shard.receive_published(global, name, message),
+        other => return Ok(other),
     }
-    Ok(received)
+    Ok(Received::Handled)
 }

@@ -14,6 +14,7 @@ pub(crate) mod users;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use quipu_site::TopicKind;
 use quipu_store::Store;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -32,6 +33,7 @@ use crate::pubsub::monitor::Monitors;
 use crate::pubsub::tracking::TrackingMode;
 use crate::registry::Client;
 use crate::shard::{Global, Shard};
+use crate::slots::slot;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use replicated::Merged;
 pub(crate) use shards::Shards;
@@ -194,6 +196,12 @@ impl Server {
         self.shards.remove(range);
         self.global.broker.note_pressure(range, Pressure::default());
         self.global.tracking.invalidate_all(&self.global.clients);
+        // Subscribers of its shard channels connect again, and are redirected.
+        let moved = self.global.config.range(range);
+        self.global.broker.channels().disconnect_topics(&|kind, name| {
+            kind == TopicKind::ShardChannel
+                && moved.is_some_and(|moved| moved.of_slot(slot(name)).number == range)
+        });
     }
 
     /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use quipu_site::Site;
 use quipu_store::CommandSpec;
 
+use quipu_site::TopicKind;
+
 use super::Server;
 use crate::acl::{Acl, Denial, Occasion, User, denial_error, file, store_user};
 use crate::registry::Client;
@@ -116,8 +118,8 @@ impl Server {
         }
         let user = |client: &Client| acl.users().get(&client.user());
         let removed = global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id);
-        let denied = global.broker.channels().subscribers().filter(|(is_pattern, name, client)| {
-            !user(client).is_some_and(|user| user.allows_channel(name, *is_pattern))
+        let denied = global.broker.channels().subscribers().filter(|(kind, name, client)| {
+            !user(client).is_some_and(|user| user.allows_channel(name, *kind == TopicKind::Pattern))
         });
         for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {
             global.clients.kill(id);

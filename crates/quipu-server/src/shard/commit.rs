@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Effect, Input, READERS, Site, SnapshotStep, Wal};
+use quipu_site::{Effect, Input, Publication, Site, SnapshotStep, Wal};
 
 use super::Shard;
 use super::backlog::max_unsynced;
@@ -155,13 +155,15 @@ impl Shard {
         if has_grown {
             self.notify_progress();
         }
+        self.invalidate(global, None);
         self.publish_events(global);
+        // A request that has waited for the same frame publishes after these messages.
+        self.release_messages(global);
         while let Some(site) = self.site.take_answered_site() {
             self.requests.urgency(site).notify_one();
         }
         effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
-        self.invalidate(global, None);
         has_grown
     }
 
@@ -192,13 +194,13 @@ impl Shard {
                 self.confirmed.send_replace(());
                 self.free_frames();
             }
-            Effect::Publish { channel, payload } => {
-                global.broker.channels().publish(&channel, &payload);
-                self.links.miss_at_unlinked(&channel, global.broker.channels());
+            Effect::Publish { kind, channel, payload } => {
+                self.publish(global, Publication { kind, channel: &channel, payload: &payload });
             }
-            Effect::Subscribers(name, numbers) => {
+            Effect::Subscribers(name, barrier) => {
                 if let Some(link) = self.links.get_mut(name) {
-                    link.subscribers.learn(numbers);
+                    link.confirm_barrier(barrier);
+                    self.requests.urgency(name).notify_one();
                 }
             }
             Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
@@ -211,10 +213,8 @@ impl Shard {
             if let Some(session) = self.nats() {
                 session.ask(name.as_str(), message);
             }
-        } else if name.as_str() == READERS {
-            self.publish_to_unlinked(global, message.into());
-        } else if self.links.get_mut(name).is_some_and(|link| link.send(message, global.broker.channels())) {
-            self.update_congestion(global);
+        } else if let Some(link) = self.links.get_mut(name) {
+            link.send(message);
         }
     }
 
@@ -235,14 +235,14 @@ impl Shard {
     pub(crate) fn tick(&mut self, global: &mut Global) {
         self.links.tick(&self.logger);
         self.update_congestion(global);
-        global.broker.measure_routes();
+        global.broker.tick();
         if global.script.is_paused() {
             return;
         }
         if !self.site.is_loading() {
-            self.links.retain_members(&self.site);
             self.is_current |= self.site.known_to_shared_log().is_some();
         }
+        self.expire_messages(global);
         self.free_lazily();
         self.enforce_maxmemory(global);
         self.site.limit_replies(global.clients.ordinary_reply_limit(global.config.max_memory));

@@ -61,7 +61,8 @@ impl Shard {
 
     /// Returns the memory of the messages to and from other sites, in bytes.
     pub(crate) fn link_memory(&self, global: &Global) -> u64 {
-        (self.links.memory() + self.feeds(global).map(Feed::memory).sum::<usize>()) as u64
+        let feeds: usize = self.feeds(global).map(Feed::memory).sum();
+        (self.links.memory() + self.held_messages.memory() + feeds) as u64
     }
 
     /// Returns the memory of the changes on their way to the WAL, in bytes.

@@ -4,7 +4,7 @@
 //!
 //! - `commit.rs`: commits, effects, the release of replies, and ticks. `backlog.rs`: disk backpressure.
 //! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
-//! - `publish.rs`: published messages for other servers. `eviction.rs`: `maxmemory`.
+//! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //!
 //! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `pubsub`,
@@ -36,12 +36,14 @@ use crate::link::Links;
 use crate::logging::Logger;
 use crate::nats::NatsSession;
 use crate::pubsub::feed::Feed;
+use crate::pubsub::held::HeldMessages;
 use crate::registry::HeldReplies;
 use crate::storage::wal::FileWal;
 use backlog::Backpressure;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
+use publish::Stamp;
 use requests::WaitingClients;
 use saves::Saves;
 
@@ -69,6 +71,8 @@ pub(crate) struct Shard {
     nats: Weak<NatsSession>,
     /// Published messages for read replicas.
     read_replicas: Rc<Feed>,
+    held_messages: HeldMessages,
+    stamp: Option<Stamp>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     /// True once the site had everything in the shared log. Before that, clients could find an older state.
@@ -117,6 +121,8 @@ impl Shard {
             engine_requests,
             nats: Weak::new(),
             read_replicas: Rc::default(),
+            held_messages: HeldMessages::default(),
+            stamp: None,
             expired_until: 0,
             is_current: false,
             last_snapshot: None,

@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write as _};
 
 use quipu_crdt::NodeName;
+use quipu_site::TopicKind;
 use quipu_site::Wal;
 use quipu_store::{DATABASES, Output};
 
@@ -195,8 +196,9 @@ fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info)
     info.add("client_output_buffer_limit_disconnections", clients.over_output_limit);
     info.add("keyspace_hits", super::lookups(shards, |it| it.found));
     info.add("keyspace_misses", super::lookups(shards, |it| it.missed));
-    info.add("pubsub_channels", global.broker.channels().names().count());
-    info.add("pubsub_patterns", global.broker.channels().patterns());
+    info.add("pubsub_channels", global.broker.channels().count(TopicKind::Channel));
+    info.add("pubsub_patterns", global.broker.channels().count(TopicKind::Pattern));
+    info.add("pubsubshard_channels", global.broker.channels().count(TopicKind::ShardChannel));
     info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
     info.add("total_error_replies", command_stats.errors());
 }

@@ -4,18 +4,18 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_store::host_commands::{FUNCTION, PING, PUBLISH, SCRIPT, SELECT, run_script_command};
+use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, run_script_command};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, parse_integer,
     play, run_function_command, split_replies,
 };
-use serde_bytes::Bytes;
 
+use super::channels;
 use super::readiness::Readiness;
 use super::routing::CommandCall;
 use super::watch::is_digest;
-use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch};
+use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch};
 use crate::replica::Replica;
 use crate::replication::Peers;
 
@@ -254,14 +254,15 @@ impl TaskCaller<'_> {
         }
     }
 
-    /// Delivers a message at this site, and sends it to all linked ones.
-    fn publish(&mut self, channel: &[u8], payload: &[u8], reply: &mut dyn Output) {
-        let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
-        let TaskScope { replica, peers, out, .. } = &mut self.scope;
-        let readers = replica.uses_shared_log().then(|| READERS.into());
-        out.extend(peers.linked_names().chain(readers).map(|name| Effect::Send(name, message.encode())));
-        out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
-        reply.integer(0);
+    /// Lets the host publish a message, unless its channel has another home.
+    fn publish(&mut self, args: &[&[u8]], message: Publication<'_>, reply: &mut dyn Output) {
+        let TaskScope { store, peers, out, .. } = &mut self.scope;
+        if let Some(problem) = channels::refusal(store, args) {
+            return reply.error(&problem);
+        }
+        let Publication { kind, channel, payload } = message;
+        out.push(Effect::Publish { kind, channel: channel.to_vec(), payload: payload.to_vec() });
+        channels::write_receivers(&peers.audience, message, reply);
     }
 }
 
@@ -315,15 +316,15 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        let [_, channel, payload] = args else { return false };
-        let is_publish = PUBLISH.is_called_by(args);
-        if is_publish {
-            match self.admit(args) {
-                Err(problem) => out.error(&problem),
-                Ok(()) => self.publish(channel, payload, out),
-            }
+        if !channels::is_known(args) {
+            return false;
         }
-        is_publish
+        match (self.admit(args), Publication::of_call(args)) {
+            (Err(problem), _) => out.error(&problem),
+            (Ok(()), Some(message)) => self.publish(args, message, out),
+            (Ok(()), None) => channels::answer(self.scope.store, &self.scope.peers.audience, args, out),
+        }
+        true
     }
 }
 

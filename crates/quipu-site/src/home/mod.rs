@@ -15,11 +15,12 @@
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
-//! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks.
+//! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks. `channels.rs`: Pub/Sub.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `wal`.
 
 mod blocked;
+pub(crate) mod channels;
 pub(crate) mod escrow;
 pub(crate) mod executor;
 mod inbox;

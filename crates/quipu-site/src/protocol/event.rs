@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use quipu_crdt::NodeName;
 use quipu_store::FrameError;
 
+use super::topic::TopicKind;
+
 /// An event.
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
@@ -30,7 +32,7 @@ pub enum Input<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Send a message to a linked site. Messages arrive in order until the link ends. Read replicas have no
-    /// links. They ask for missing values, and get messages as [`READERS`](crate::READERS).
+    /// links. They only ask for missing values.
     Send(NodeName, Vec<u8>),
     /// End the link to a site.
     Unlink(NodeName, Reason),
@@ -44,15 +46,18 @@ pub enum Effect {
     DropWalBefore(u64),
     /// Some site has confirmed more of the WAL.
     Confirmed,
-    /// Deliver a message that a client published at another site.
+    /// Publish the message of a forwarded command at all sites.
     Publish {
+        /// The kind of the channel.
+        kind: TopicKind,
         /// The channel.
         channel: Vec<u8>,
         /// The message.
         payload: Vec<u8>,
     },
-    /// Note a peer's changed subscriber counts. Each has true for a pattern, the name and the number.
-    Subscribers(NodeName, Vec<(bool, Vec<u8>, u64)>),
+    /// A peer's subscribers now count, up to this [barrier](crate::Audience::add_barrier). Confirm it to the
+    /// peer behind all messages that were published so far.
+    Subscribers(NodeName, u64),
     /// Show the operator the state of the link to a site, unless that is the latest known state.
     LinkState(NodeName, Cow<'static, str>),
     /// Ask the engine of the shared log.

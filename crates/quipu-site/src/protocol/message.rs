@@ -9,12 +9,13 @@ use serde_bytes::{ByteBuf, Bytes};
 
 use super::task::Task;
 use super::time::Reading;
+use super::topic::TopicKind;
 
 /// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
 pub(crate) const EXTENDED_MESSAGES: u8 = 5;
 
-/// The name under which a message goes to all read-only sites.
-pub const READERS: &str = "";
+/// The first format whose releases know [`Message::Subscriptions`] and shard channels.
+pub(crate) const BARRIERS: u8 = 6;
 
 /// A message on a link. New kinds are added at the end, because the position is their number.
 #[derive(Serialize, Deserialize)]
@@ -117,6 +118,21 @@ pub enum Message<'a> {
     SyncRequest(u64),
     /// The other site has done the fsync for the [request](Self::SyncRequest) with this number. Since format 6.
     Synced(u64),
+    /// Replaces [`Message::Subscribers`] since format 6. It precedes the requests that were made after it.
+    Subscriptions {
+        /// The topics whose number of subscribers at the other site has changed, each with that number.
+        #[serde(borrow)]
+        counts: Vec<(TopicKind, &'a Bytes, u64)>,
+        /// The barrier up to which the counts are now complete, if clients wait for its confirmation.
+        barrier: Option<u64>,
+    },
+    /// A message that a client published on a shard channel at the other site. Since format 6.
+    ShardPublished {
+        /// The shard channel.
+        channel: &'a Bytes,
+        /// The message.
+        payload: &'a Bytes,
+    },
 }
 
 /// The state of a site that has refused a snapshot.
@@ -154,7 +170,7 @@ impl Class {
         match message {
             [0 | 15 | 16, ..] => Self::Heartbeat,
             [1..=4, ..] => Self::Data,
-            [5, ..] => Self::PubSub,
+            [5 | 21, ..] => Self::PubSub,
             _ => Self::Request,
         }
     }
@@ -180,7 +196,9 @@ impl<'a> Message<'a> {
     pub fn encode(&self) -> Vec<u8> {
         let content = match self {
             Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotChunk(bytes) => bytes.len(),
-            Self::Published { channel, payload } => channel.len() + payload.len(),
+            Self::Published { channel, payload } | Self::ShardPublished { channel, payload } => {
+                channel.len() + payload.len()
+            }
             _ => 48,
         };
         let room = Vec::with_capacity(content + 16);
@@ -278,6 +296,8 @@ mod tests {
             (Message::SnapshotChunk(bytes), Class::Data),
             (Message::SnapshotEnd(bytes), Class::Data),
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
+            (Message::ShardPublished { channel: bytes, payload: bytes }, Class::PubSub),
+            (Message::Subscriptions { counts: Vec::new(), barrier: None }, Class::Request),
             (Message::MissingValue(bytes), Class::Request),
             (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
             (requests, Class::Request),

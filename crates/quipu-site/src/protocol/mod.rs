@@ -1,7 +1,7 @@
 //! The data that enters and leaves a site.
 //!
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
-//! - `message.rs`: messages between sites. `task.rs`: commands for a home.
+//! - `message.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
 //!
 //! Imports: nothing.
 
@@ -9,14 +9,16 @@ mod event;
 mod message;
 mod task;
 mod time;
+mod topic;
 
 pub use event::{
     CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, Outcome, Reason, SnapshotStep,
     StoredMessage,
 };
-pub(crate) use message::EXTENDED_MESSAGES;
-pub use message::{Class, Divergence, Hello, Message, READERS};
+pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
+pub use message::{Class, Divergence, Hello, Message};
 pub(crate) use task::arg_slices;
 pub use task::{Task, begins_batch};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
 pub use time::{Now, Reading};
+pub use topic::{Publication, TopicKind};

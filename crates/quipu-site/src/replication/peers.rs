@@ -6,6 +6,7 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Cursor, Frame, Store, ordered};
 use serde_bytes::Bytes;
 
+use super::audience::Audience;
 use super::progress::FrameProgress;
 use crate::protocol::{
     CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason,
@@ -23,6 +24,7 @@ const GAP: u64 = 2000;
 /// The other sites. One that is joining is linked, but no member yet.
 #[derive(Default)]
 pub(crate) struct Peers {
+    pub(crate) audience: Audience,
     all: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     forgotten: BTreeMap<NodeName, VersionVector>,
@@ -78,6 +80,7 @@ impl Peers {
         store.peers.note_linked(name.as_str(), true);
         store.directories.note_other(name.as_str(), theirs.directory);
         let is_on_shared_log = replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
+        self.audience.link(name, newest);
         self.all.entry(name).or_default().link(theirs, is_on_shared_log);
         Ok(true)
     }

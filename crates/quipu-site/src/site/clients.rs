@@ -5,16 +5,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, EventFilter, Mode};
+use quipu_store::{CommandSpec, Database, EventFilter, Mode, Output};
 
 use super::Site;
+use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
 use crate::home::routing::{self, CommandCall, Place};
 use crate::home::{Homes, escrow, watch};
-use crate::protocol::{Effect, Now, Task};
+use crate::protocol::{Effect, Now, Task, TopicKind};
 use crate::replica::{Cx, Refusal};
+use crate::replication::Audience;
 use crate::wal::Wal;
 
 impl Site {
@@ -45,6 +47,36 @@ impl Site {
     /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
     pub fn place_of(&self, key: &[u8], from: Mode) -> Place {
         routing::place_of(&self.store, key, from)
+    }
+
+    /// Returns the place of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
+    pub fn place_of_pubsub(&self, call: &[&[u8]]) -> Place {
+        if self.only_reads() { Place::Everywhere } else { channels::place(&self.store, call) }
+    }
+
+    /// Returns the error for a script that publishes on a strong channel with another home.
+    pub fn refuse_message(&self, call: &[&[u8]]) -> Option<String> {
+        channels::refusal(&self.store, call).filter(|_| !self.only_reads())
+    }
+
+    /// Returns the other sites that must know a subscription before it is confirmed.
+    pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
+        if self.only_reads() { TopicHomes::default() } else { channels::homes_of(&self.store, kind, name) }
+    }
+
+    /// Writes the reply to a call of `PUBSUB`, from what this site knows.
+    pub fn describe_subscribers(&self, call: &[&[u8]], out: &mut dyn Output) {
+        channels::answer(&self.store, &self.peers.audience, call, out);
+    }
+
+    /// Returns the numbers of subscribers at all sites.
+    pub const fn audience(&self) -> &Audience {
+        &self.peers.audience
+    }
+
+    /// Returns the numbers of subscribers, of which the host keeps those of this site up to date.
+    pub const fn audience_mut(&mut self) -> &mut Audience {
+        &mut self.peers.audience
     }
 
     /// Returns true if commands with this place can run here and now.

@@ -6,7 +6,7 @@ use quipu_store::{OLDEST, Store};
 use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{Effect, Hello, Message, Reading, Reason, Trust};
+use crate::protocol::{Effect, Hello, Message, Reading, Reason, TopicKind, Trust};
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -101,6 +101,7 @@ impl Site {
         self.replica.unlink(name);
         self.snapshots.unlink(name);
         self.syncs.unlink(name);
+        self.peers.audience.unlink(name);
         self.peers.update(name, |peer| peer.unlink(self.store.now()));
     }
 
@@ -115,6 +116,9 @@ impl Site {
         cx.commit();
         let version = wire::encode(&cx.confirmed());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
+        // A request finds the subscribers that this site had when it was made.
+        let has_requests = peers.get(name).is_none_or(|peer| peer.backlog().has_requests);
+        let may_request = !has_requests && peers.audience.send(name, cx.out);
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else { return Ok(()) };
         if peer.gets_snapshot() {
             return peer.send_snapshot(name, room, cx);
@@ -124,10 +128,9 @@ impl Site {
         }
         peer.send_heartbeat(name, &version, cx);
         self.syncs.send(name, peer, cx);
-        let backlog = peer.backlog();
         snapshots.rejoin.send(name, snapshots.is_receiving(), peers, cx);
         if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, cx)) {
-            if !backlog.has_requests {
+            if may_request {
                 peers.send_read_keys(name, cx);
                 homes.send_requests(name, peers, cx);
             }
@@ -154,12 +157,17 @@ impl Site {
                     peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
                 }
             }),
-            Message::Published { channel, payload } => {
-                cx.out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
-            }
             Message::Subscribers(counts) => {
-                let counts = counts.iter().map(|&(is_pattern, name, n)| (is_pattern, name.to_vec(), n));
-                cx.out.push(Effect::Subscribers(name, counts.collect()));
+                for (is_pattern, topic, number) in counts {
+                    let kind = if is_pattern { TopicKind::Pattern } else { TopicKind::Channel };
+                    peers.audience.learn(name, kind, topic, number);
+                }
+            }
+            Message::Subscriptions { counts, barrier } => {
+                for (kind, topic, number) in counts {
+                    peers.audience.learn(name, kind, topic, number);
+                }
+                cx.out.extend(barrier.map(|barrier| Effect::Subscribers(name, barrier)));
             }
             Message::SyncRequest(position) => self.syncs.receive_request(name, position, cx.wal),
             Message::Synced(position) => {
@@ -170,7 +178,8 @@ impl Site {
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
             Message::ReadKeys(keys) => cx.store.keys.note_read_elsewhere(&keys),
             Message::MissingValue(key) if !cx.replica.is_loading() => cx.store.write_out(key),
-            Message::MissingValue(_) => {}
+            // The host delivers published messages.
+            Message::MissingValue(_) | Message::Published { .. } | Message::ShardPublished { .. } => {}
             Message::Requests { incarnation, version, before, requests } => {
                 let version = decode(version)?;
                 // An earlier incarnation has no clients any more.

@@ -254,6 +254,7 @@ impl Site {
             return shared_log.open_if_caught_up(cx);
         }
         membership.update(others, peers, cx);
+        peers.audience.retain_members(others);
         maintenance::trim_wal(releasable, others, peers, cx);
         maintenance::collect_garbage(others, peers, cx);
         let sources = Sources { replica: cx.replica, peers, is_shared_log_open };

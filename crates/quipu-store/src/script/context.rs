@@ -6,7 +6,7 @@ use std::time::Duration;
 use quipu_lua::{Call, Error, Host, Value, general};
 use smallvec::SmallVec;
 
-use super::host_commands::{IN_SCRIPTS, PUBLISH, WRONG_NUMBER};
+use super::host_commands::{IN_SCRIPTS, PUBLISH, SPUBLISH, WRONG_NUMBER};
 use super::library::{Function, NOT_LOADING, coded_error};
 use super::registry::Registry;
 use super::replies::LuaReply;
@@ -128,7 +128,7 @@ impl<'a> Context<'a> {
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
         let command = CommandSpec::find(args);
-        let publishes = command.is_none() && PUBLISH.is_called_by(args);
+        let publishes = command.is_none() && (PUBLISH.is_called_by(args) || SPUBLISH.is_called_by(args));
         let max = self.caller.store().scripts.max_memory().unwrap_or(usize::MAX);
         let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {

@@ -5,6 +5,7 @@ use crate::command::flag::{
     ALLOW_SUBSCRIBED, BESIDE_FORWARDED, BESIDE_SCRIPTS, FAST, LOADING, MAY_REPLICATE, NEEDS_CLOCK,
     NEEDS_DATA, PUBSUB, STALE,
 };
+use crate::command::key_spec::NOT_KEY;
 use crate::command::{ChannelArgs, CommandSpec as Spec};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, Status, is, reply};
 use crate::store::Store;
@@ -25,6 +26,11 @@ pub const TIME: Spec = Spec::new("time", 1, LOADING | STALE | FAST | NEEDS_CLOCK
 pub const PUBLISH: Spec = Spec::new("publish", 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE)
     .channels(ChannelArgs::First)
     .doc("channel message", "Sends a message to all sites");
+/// The entry of `SPUBLISH`. Its channel has a hash slot, as a key has.
+pub const SPUBLISH: Spec = Spec::new("spublish", 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE)
+    .key(1, NOT_KEY)
+    .channels(ChannelArgs::First)
+    .doc("channel message", "Sends a message on a shard channel");
 /// The entry of `FUNCTION`, which changes the libraries at the home.
 pub const FUNCTION: Spec = Spec::container("function").doc("", "Function libraries");
 

@@ -11,7 +11,7 @@ use crate::{Client, Site};
 const NUMBERS: [&str; 7] = ["+N", "0N", "N.5", "-1", "nan", "9223372036854775807", "-9223372036854775808"];
 
 /// Commands that change the connection or its replies, or whose reply has the size of an argument.
-const SKIPPED: [&str; 19] = [
+const SKIPPED: [&str; 21] = [
     "ACL",
     "AUTH",
     "CLIENT",
@@ -27,7 +27,9 @@ const SKIPPED: [&str; 19] = [
     "QUIT",
     "RESET",
     "SRANDMEMBER",
+    "SSUBSCRIBE",
     "SUBSCRIBE",
+    "SUNSUBSCRIBE",
     "UNSUBSCRIBE",
     "WATCH",
     "ZRANDMEMBER",

@@ -17,9 +17,8 @@ const OTHER_ARITY: [&str; 4] = ["command|getkeys", "command|getkeysandflags", "z
 const NEWER: &[&str] =
     &["client|no-touch", "client|setinfo", "delex", "delifeq", "digest", "waitaof", "xackdel", "xdelex"];
 
-/// Subcommands for modules and sharded Pub/Sub, which Quipu does not have.
-const MISSING: [&str; 5] =
-    ["module|load", "module|loadex", "module|unload", "pubsub|shardchannels", "pubsub|shardnumsub"];
+/// Subcommands for modules, which Quipu does not have.
+const MISSING: [&str; 3] = ["module|load", "module|loadex", "module|unload"];
 
 /// A reply, or a part of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -31,6 +31,7 @@ mod process;
 mod prometheus;
 mod protocol;
 mod proxy;
+mod pubsub;
 mod ranges;
 mod redis;
 mod redis_conf;

@@ -28,7 +28,7 @@ impl Machine {
     }
 
     /// Starts a machine with some of three ranges.
-    fn holding(nats: &Nats, name: &str, held: &str) -> Self {
+    pub(crate) fn holding(nats: &Nats, name: &str, held: &str) -> Self {
         Self::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
     }
 

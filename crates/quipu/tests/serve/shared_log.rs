@@ -257,7 +257,7 @@ pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
 }
 
 /// Starts a site and a read replica. One of them reaches NATS through the proxy.
-fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 2]) {
+pub(crate) fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 2]) {
     let proxy = Proxy::start();
     proxy.lead_to(nats.port);
     let option = |is_behind| Nats::option_at(if is_behind { proxy.port } else { nats.port });

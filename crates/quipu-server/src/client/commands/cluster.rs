@@ -1,6 +1,8 @@
 //! `CLUSTER`: the servers over which the keys are spread.
 
-use super::{Response, Result, array, map};
+use quipu_store::{matching_keys, parse_integer};
+
+use super::{OK, Response, Result, array, map};
 use crate::client::session::Session;
 use crate::cluster::route::Node;
 use crate::server::Server;
@@ -107,4 +109,41 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
 pub(super) fn keyslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     server.ranges.as_ref().ok_or(NO_CLUSTER)?;
     Ok(slot(args[0]).into())
+}
+
+/// `ASKING`: has no effect, because both servers of a moving range accept commands, and none replies `ASK`.
+pub(super) fn asking(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    OK
+}
+
+pub(super) fn countkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    let slot = valid_slot(integer(args[0])?).ok_or("ERR Invalid slot")?;
+    Ok(keys_in_slot(server, slot).len().into())
+}
+
+pub(super) fn getkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    let valid = valid_slot(integer(args[0])?).zip(usize::try_from(integer(args[1])?).ok());
+    let (slot, count) = valid.ok_or("ERR Invalid slot or number of keys")?;
+    Ok(Response::array(keys_in_slot(server, slot).into_iter().take(count)))
+}
+
+fn integer(text: &[u8]) -> Result<i64> {
+    Ok(parse_integer(text).ok_or("ERR value is not an integer or out of range")?)
+}
+
+fn valid_slot(number: i64) -> Option<u16> {
+    u16::try_from(number).ok().filter(|slot| *slot < SLOTS)
+}
+
+/// Returns this server's keys in a slot. There is no index by slot, so it reads all keys of the slot's range.
+fn keys_in_slot(server: &Server, wanted: u16) -> Vec<&[u8]> {
+    let range = server.global.config.range(0).map(|ranges| ranges.of_slot(wanted).number);
+    let Some(shard) = range.and_then(|range| server.shards.get(range)) else { return Vec::new() };
+    let store = &shard.site.store;
+    let mut keys = store.database(0).map(|database| matching_keys(store, database, b"*")).unwrap_or_default();
+    keys.retain(|key| slot(key) == wanted);
+    keys
 }

@@ -1,67 +1,80 @@
 //! `SUBSCRIBE`, `PUBLISH` and related commands.
 
+use quipu_crdt::wire;
+use quipu_site::{Publication, TopicKind};
+
 use super::{Response, Result, SYNTAX, wrong_subcommand};
 use crate::client::session::Session;
+use crate::client::subscriptions::SubscriptionCall;
+use crate::client::wait_for::WaitFor;
 use crate::net::signal::Signal;
+use crate::pubsub::held::HOLD_TIMEOUT;
 use crate::server::Server;
 
-pub(super) fn subscribe<const IS_PATTERN: bool>(
+pub(super) fn subscribe(
     server: &mut Server,
     session: &mut Session,
-    range: u16,
+    kind: TopicKind,
     names: &[&[u8]],
 ) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
-    for name in names {
-        session.subscribe(shard, global, IS_PATTERN, name);
-    }
+    session.change_subscriptions(server, SubscriptionCall { kind, joins: true, names })?;
     Ok(Response::Written)
 }
 
-pub(super) fn unsubscribe<const IS_PATTERN: bool>(
+pub(super) fn unsubscribe(
     server: &mut Server,
     session: &mut Session,
-    range: u16,
+    kind: TopicKind,
     names: &[&[u8]],
 ) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
-    session.unsubscribe(shard, global, IS_PATTERN, names);
+    session.change_subscriptions(server, SubscriptionCall { kind, joins: false, names })?;
     Ok(Response::Written)
 }
 
-/// Replies with the number of receivers at all linked sites.
-pub(super) fn publish(server: &mut Server, _: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+/// `PUBLISH`, or `SPUBLISH` if `IS_SHARDED`. Replies with the number of receivers at all linked sites.
+pub(super) fn publish<const IS_SHARDED: bool>(
+    server: &mut Server,
+    _: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let (shard, global) = server.shard_mut(range)?;
-    Ok(shard.publish(global, args[0], args[1]).into())
+    let kind = if IS_SHARDED { TopicKind::ShardChannel } else { TopicKind::Channel };
+    Ok(shard.publish(global, Publication { kind, channel: args[0], payload: args[1] }).into())
 }
 
-/// `QUIPU.RELAY channel message`: delivers a message that another server has published. With the option
-/// `DROPPED`, the message lists the channels on which that server has dropped some.
-pub(super) fn relay(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+/// `QUIPU.RELAY channel message`: delivers a message that another server has published.
+///
+/// With the option `DROPPED`, the message lists the channels on which that server has dropped some. With
+/// `AFTER` it is a stamp, and the connection waits until this server has those writes.
+pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     match args {
         [channel, payload] => Ok(server.global.broker.channels().publish(channel, payload).into()),
         [b"", dropped, b"DROPPED"] => {
             server.global.broker.channels().disconnect_dropped(Signal::decode(dropped));
             Ok(0.into())
         }
+        [b"", stamp, b"AFTER"] => {
+            let Some(Signal::After { range, version }) = Signal::decode(stamp) else {
+                return Err(SYNTAX.into());
+            };
+            let version = wire::decode(version).map_err(|_| SYNTAX)?;
+            // No client reads a range here that this server lacks, or is still loading.
+            let shard = server.shards.get(range).filter(|shard| !shard.site.is_loading());
+            let Some(shard) = shard else { return Ok(0.into()) };
+            session.wait(shard, &server.global, WaitFor::Version(version), HOLD_TIMEOUT);
+            Ok(Response::Written)
+        }
         _ => Err(SYNTAX.into()),
     }
 }
 
-pub(super) fn channels(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> Result {
-    if patterns.len() > 1 {
-        return Err(wrong_subcommand("PUBSUB", "CHANNELS"));
+/// Answers a subcommand of `PUBSUB`, whose name is given in capitals.
+pub(super) fn inquire(server: &mut Server, session: &mut Session, name: &str, args: &[&[u8]]) -> Result {
+    if name.ends_with("CHANNELS") && args.len() > 1 {
+        return Err(wrong_subcommand("PUBSUB", name));
     }
-    let names = server.global.broker.channels().names().map(|(name, _)| name);
-    Ok(Response::array(names.filter(|name| patterns.iter().all(|pattern| quipu_store::fits(pattern, name)))))
-}
-
-pub(super) fn numsub(server: &mut Server, _: &mut Session, range: u16, names: &[&[u8]]) -> Result {
-    let shard = server.shard(range)?;
-    let count = |name| shard.subscribers_of(server.global.broker.channels(), name);
-    Ok(Response::array(names.iter().flat_map(|name| [Response::from(*name), count(name).into()])))
-}
-
-pub(super) fn numpat(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(server.global.broker.channels().patterns().into())
+    let call = [&[b"PUBSUB", name.as_bytes()], args].concat();
+    server.shards.first().site.describe_subscribers(&call, session.out());
+    Ok(Response::Written)
 }

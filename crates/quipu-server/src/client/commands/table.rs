@@ -2,14 +2,15 @@
 
 use std::sync::LazyLock;
 
+use quipu_site::TopicKind::{Channel, Pattern, ShardChannel};
 use quipu_store::Routing::{All, Only, Previous};
 use quipu_store::flag::{
     ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_FORWARDED, CONTAINER, DENY_OOM, FAST, Flags,
     KEEPS_CACHING, LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE, NO_REPLY, NO_SCRIPT,
     PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WATCHES, WRITE,
 };
-use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SCRIPT, SELECT, TIME};
-use quipu_store::key_spec::INSPECTS;
+use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SCRIPT, SELECT, SPUBLISH, TIME};
+use quipu_store::key_spec::{INSPECTS, NOT_KEY};
 use quipu_store::{
     COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
     write_help,
@@ -129,16 +130,32 @@ const TRANSACTIONS: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const PUB_SUB: &[(Spec, Run)] = &[
-    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::All).doc("channel...", "Joins channels"), InRange(pubsub::subscribe::<false>)),
-    (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), InRange(pubsub::unsubscribe::<false>)),
+    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::All).doc("channel...", "Joins channels"),
+        OnServer(|server, session, names| pubsub::subscribe(server, session, Channel, names))),
+    (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"),
+        OnServer(|server, session, names| pubsub::unsubscribe(server, session, Channel, names))),
     (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(ChannelArgs::Patterns)
-        .doc("pattern...", "Joins channels by pattern"), InRange(pubsub::subscribe::<true>)),
-    (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), InRange(pubsub::unsubscribe::<true>)),
-    (PUBLISH, InRange(pubsub::publish)),
+        .doc("pattern...", "Joins channels by pattern"),
+        OnServer(|server, session, names| pubsub::subscribe(server, session, Pattern, names))),
+    (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"),
+        OnServer(|server, session, names| pubsub::unsubscribe(server, session, Pattern, names))),
+    (PUBLISH, InRange(pubsub::publish::<false>)),
+    (Spec::new("ssubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).keys(1, -1, 1, NOT_KEY).channels(ChannelArgs::All).doc("channel...", "Joins shard channels"),
+        OnServer(|server, session, names| pubsub::subscribe(server, session, ShardChannel, names))),
+    (Spec::new("sunsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).keys(1, -1, 1, NOT_KEY).doc("[channel]...", "Leaves shard channels"),
+        OnServer(|server, session, names| pubsub::unsubscribe(server, session, ShardChannel, names))),
+    (SPUBLISH, InRange(pubsub::publish::<true>)),
     (Spec::container("pubsub").doc("", "The state of Pub/Sub"), OnServer(no_handler)),
-    (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"), OnServer(pubsub::channels)),
-    (Spec::new("pubsub|numpat", 2, PUBSUB | ANY_STATE).doc("", "Counts the patterns"), OnServer(pubsub::numpat)),
-    (Spec::new("pubsub|numsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers"), InRange(pubsub::numsub)),
+    (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"),
+        OnServer(|server, session, args| pubsub::inquire(server, session, "CHANNELS", args))),
+    (Spec::new("pubsub|numpat", 2, PUBSUB | ANY_STATE).doc("", "Counts the patterns"),
+        OnServer(|server, session, args| pubsub::inquire(server, session, "NUMPAT", args))),
+    (Spec::new("pubsub|numsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers"),
+        OnServer(|server, session, args| pubsub::inquire(server, session, "NUMSUB", args))),
+    (Spec::new("pubsub|shardchannels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists shard channels with subscribers"),
+        OnServer(|server, session, args| pubsub::inquire(server, session, "SHARDCHANNELS", args))),
+    (Spec::new("pubsub|shardnumsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers of shard channels"),
+        OnServer(|server, session, args| pubsub::inquire(server, session, "SHARDNUMSUB", args))),
     (Spec::help("pubsub|help"), OnServer(|_, session, _| help("pubsub", session))),
 ];
 
@@ -151,6 +168,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (SELECT, InRange(connection::select)),
     (Spec::new("reset", 1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Clears the connection's state"), OnServer(connection::reset)),
     (Spec::new("quit", -1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Disconnects"), OnServer(connection::quit)),
+    (Spec::new("asking", 1, FAST).doc("", "Has no effect: no server replies ASK"), OnServer(cluster::asking)),
     (Spec::new("readonly", 1, ANY_STATE | FAST).doc("", "Reads at this site, not at the home"), OnServer(connection::readonly)),
     (Spec::new("readwrite", 1, ANY_STATE | FAST).doc("", "Cancels READONLY"), OnServer(connection::readwrite)),
     (Spec::new("wait", 3, NO_SCRIPT).routing(Previous).doc("sites ms", "Waits until other sites have the writes"), InRange(sites::wait)),
@@ -249,6 +267,8 @@ const SERVER: &[(Spec, Run)] = &[
 #[rustfmt::skip]
 const CLUSTER: &[(Spec, Run)] = &[
     (Spec::container("cluster").doc("", "Sharding"), OnServer(no_handler)),
+    (Spec::new("cluster|countkeysinslot", 3, STALE).doc("slot", "Counts this server's keys in a slot"), OnServer(cluster::countkeysinslot)),
+    (Spec::new("cluster|getkeysinslot", 4, STALE).doc("slot count", "Lists this server's keys in a slot"), OnServer(cluster::getkeysinslot)),
     (Spec::new("cluster|info", 2, STALE).doc("", "Shows the cluster's state"), OnServer(cluster::info)),
     (Spec::new("cluster|keyslot", 3, STALE).doc("name", "Hashes a key to its slot"), OnServer(cluster::keyslot)),
     (Spec::new("cluster|myid", 2, STALE).doc("", "Names this server"), OnServer(cluster::myid)),
@@ -259,13 +279,11 @@ const CLUSTER: &[(Spec, Run)] = &[
     (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|count-failure-reports", 3, OPERATOR | STALE).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|countkeysinslot", 3, STALE).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|getkeysinslot", 4, STALE).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|help", 2, ANY_STATE).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|links", 2, STALE).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),

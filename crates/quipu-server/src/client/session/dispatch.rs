@@ -17,6 +17,9 @@ impl Session {
     #[inline(always)]
     pub(in crate::client) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<(), Stop> {
         self.deliver_waiting();
+        if self.subscriptions.has_deferred() && self.subscriptions.delays(server, commands::find(args)) {
+            return Err(Stop::Retry(server.shards.first().range()));
+        }
         let start = self.out.bytes.len();
         if !args.is_empty()
             && let Err(error) = self.dispatch(server, args)
@@ -31,6 +34,7 @@ impl Session {
         };
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.note_error(error);
+            self.subscriptions.defer_error(server, &mut self.out, start);
         }
         self.suppress_reply(start);
         if !self.forwarded.is_empty() {

@@ -101,6 +101,8 @@ impl Session {
         if !command.is_store() {
             return if uses_script_cache(command) {
                 shard.site.place_of(b"", Mode::Strong)
+            } else if command.has(flag::PUBSUB) {
+                shard.site.place_of_pubsub(args)
             } else {
                 Place::Everywhere
             };

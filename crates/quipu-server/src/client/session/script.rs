@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store};
+use quipu_site::Publication;
+use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store, flag};
 
 use super::Session;
 use crate::acl::{Acl, Occasion};
@@ -131,13 +132,17 @@ impl Caller for ScriptClient<'_> {
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
         let Some(command) = commands::find(args) else { return false };
-        match (self.denial(command, args), args) {
+        let refusal = self.denial(command, args).or_else(|| self.shard.site.refuse_message(args));
+        match (refusal, Publication::of_call(args)) {
             (Some(error), _) => out.error(&error),
-            (None, [_, channel, payload]) if command.publishes() => {
-                out.integer(self.shard.publish(self.global, channel, payload));
+            (None, Some(message)) => {
+                out.integer(self.shard.publish(self.global, message));
                 self.show(args);
             }
-            (None, _) => out.error("ERR This Redis command is not allowed from script"),
+            (None, None) if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) => {
+                self.shard.site.describe_subscribers(args, out);
+            }
+            (None, None) => out.error("ERR This Redis command is not allowed from script"),
         }
         true
     }

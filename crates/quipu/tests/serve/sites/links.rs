@@ -118,15 +118,12 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
 #[test]
 fn a_large_value_crosses_a_link_that_keeps_breaking() {
     let pair = Pair::start("");
-    let mut subscriber = pair.subscribe("news");
     pair.limit(1_000_000);
     let mut paris = pair.paris.client();
     paris.send(&command(&["SET", "large", &"x".repeat(1_500_000)]));
     assert_eq!(paris.reply(), "+OK");
     let has_arrived = || pair.tokyo.client().call("STRLEN large") == ":1500000";
-    // A message overtakes the value.
-    paris.call("PUBLISH news 1");
-    subscriber.reply();
+    wait_for("the first chunk", || (pair.tokyo.info("mem_clients_slaves") > 1_000_000).then_some(()));
     assert!(!has_arrived());
     wait_for("the value", || {
         pair.cut();

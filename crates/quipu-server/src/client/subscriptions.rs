@@ -1,0 +1,202 @@
+//! The subscriptions of one client.
+//!
+//! A change counts for `PUBLISH` and `PUBSUB` at once. For a strong channel with another home, its reply is
+//! [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline of them takes
+//! one round trip. All other commands wait, because their replies must not overtake.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use quipu_crdt::NodeName;
+use quipu_site::{TopicHomes, TopicKind};
+use quipu_store::{CommandSpec, Output, flag};
+
+use super::commands::Result;
+use super::wait_for::unreachable_home;
+use crate::net::resp::Writer;
+use crate::pubsub::confirmations::SubscriptionChange;
+use crate::registry::Client;
+use crate::server::Server;
+
+/// The memory of a client's deferred changes from which further ones wait, in bytes.
+const MAX_DEFERRED: usize = 1 << 20;
+
+/// A call of `SUBSCRIBE`, `UNSUBSCRIBE` or one of their relatives.
+#[derive(Clone, Copy)]
+pub(super) struct SubscriptionCall<'a> {
+    pub(super) kind: TopicKind,
+    /// False if the client leaves the topics. Without names it then leaves all of this kind.
+    pub(super) joins: bool,
+    pub(super) names: &'a [&'a [u8]],
+}
+
+/// The topics of one client, as its commands have left them.
+pub(super) struct Subscriptions {
+    client: Rc<Client>,
+    topics: [BTreeSet<Vec<u8>>; TopicKind::ALL.len()],
+    bytes: usize,
+    /// True if the broker may still have deferred replies.
+    has_deferred: bool,
+}
+
+impl Subscriptions {
+    pub(super) fn new(client: &Rc<Client>) -> Self {
+        Self { client: Rc::clone(client), topics: Default::default(), bytes: 0, has_deferred: false }
+    }
+
+    /// Executes a call, and writes or defers its reply. A transaction cannot wait, so it asks no home.
+    pub(super) fn change(
+        &mut self,
+        server: &mut Server,
+        call: SubscriptionCall<'_>,
+        is_in_transaction: bool,
+        out: &mut Writer,
+    ) -> Result<()> {
+        let SubscriptionCall { kind, joins, .. } = call;
+        let names: Vec<Vec<u8>> = match call.names {
+            [] => self.topics[kind as usize].iter().cloned().collect(),
+            names => names.iter().map(|name| name.to_vec()).collect(),
+        };
+        let homes = if is_in_transaction { BTreeSet::new() } else { homes_to_ask(server, call, &names)? };
+        let start = out.bytes.len();
+        if names.is_empty() {
+            self.write_confirmation(call, None, out);
+        }
+        let mut change = SubscriptionChange::default();
+        for name in names {
+            let is_changed = self.set(server, kind, &name, joins);
+            self.write_confirmation(call, Some(&name), out);
+            change.topics.extend(is_changed.then_some((kind, name, joins)));
+        }
+        let shard = server.shards.first_mut();
+        for home in homes {
+            change
+                .barriers
+                .extend(shard.site.audience_mut().add_barrier(home).map(|barrier| (home, barrier)));
+            shard.requests.urgency(home).notify_one();
+        }
+        if self.has_deferred || !change.barriers.is_empty() {
+            change.reply = out.bytes.split_off(start);
+            self.defer(server, change);
+        } else {
+            server.global.broker.apply(&self.client, &change);
+        }
+        wake_links(server);
+        Ok(())
+    }
+
+    /// Removes all subscriptions without a reply.
+    pub(super) fn clear(&mut self, server: &mut Server) {
+        if self.is_empty() && !self.has_deferred {
+            return;
+        }
+        let mut change = SubscriptionChange::default();
+        for kind in TopicKind::ALL {
+            for name in self.topics[kind as usize].clone() {
+                self.set(server, kind, &name, false);
+                change.topics.push((kind, name, false));
+            }
+        }
+        server.global.broker.apply(&self.client, &change);
+        self.has_deferred = false;
+        wake_links(server);
+    }
+
+    /// Returns true if a command must wait for the deferred replies. `None` is an unknown command.
+    #[cold]
+    pub(super) fn delays(&mut self, server: &Server, command: Option<&CommandSpec>) -> bool {
+        let deferred = server.global.broker.deferred(self.client.id);
+        self.has_deferred = deferred > 0;
+        let is_change =
+            command.is_some_and(|command| command.has(flag::PUBSUB) && command.has(flag::NO_REPLY));
+        self.has_deferred && (!is_change || deferred >= MAX_DEFERRED)
+    }
+
+    /// Moves the error reply from `start` on behind the deferred replies, if there are any.
+    pub(super) fn defer_error(&mut self, server: &mut Server, out: &mut Writer, start: usize) {
+        if self.has_deferred {
+            self.defer(
+                server,
+                SubscriptionChange { reply: out.bytes.split_off(start), ..Default::default() },
+            );
+        }
+    }
+
+    #[inline]
+    pub(super) const fn has_deferred(&self) -> bool {
+        self.has_deferred
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    /// Returns the approximate memory of the subscriptions.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn count(&self, kind: TopicKind) -> usize {
+        self.topics[kind as usize].len()
+    }
+
+    fn defer(&mut self, server: &mut Server, change: SubscriptionChange) {
+        server.global.broker.defer(&self.client, change);
+        self.has_deferred = true;
+    }
+
+    /// Joins or leaves a topic, here and in the counts of all shards. Returns false if nothing changes.
+    fn set(&mut self, server: &mut Server, kind: TopicKind, name: &[u8], joins: bool) -> bool {
+        let topics = &mut self.topics[kind as usize];
+        let is_changed = if joins { topics.insert(name.to_vec()) } else { topics.remove(name) };
+        if is_changed {
+            // The client, the broker and each shard keep the name.
+            let size = 3 * name.len() + 256;
+            self.bytes = if joins { self.bytes + size } else { self.bytes - size };
+            server.shards.iter_mut().for_each(|shard| shard.site.audience_mut().note(kind, name, joins));
+        }
+        is_changed
+    }
+
+    fn write_confirmation(&self, call: SubscriptionCall<'_>, name: Option<&[u8]>, out: &mut Writer) {
+        let unsharded = self.count(TopicKind::Channel) + self.count(TopicKind::Pattern);
+        let (prefix, count) = match call.kind {
+            TopicKind::Channel => ("", unsharded),
+            TopicKind::Pattern => ("p", unsharded),
+            TopicKind::ShardChannel => ("s", self.count(TopicKind::ShardChannel)),
+        };
+        out.push(3);
+        out.bulk([prefix, if call.joins { "subscribe" } else { "unsubscribe" }].concat().as_bytes());
+        match name {
+            Some(name) => out.bulk(name),
+            None => out.null(),
+        }
+        out.integer(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+}
+
+/// Returns the reachable homes of some topics. Fails if the client joins one whose own home is unreachable.
+fn homes_to_ask(
+    server: &Server,
+    call: SubscriptionCall<'_>,
+    names: &[Vec<u8>],
+) -> Result<BTreeSet<NodeName>> {
+    let site = &server.shards.first().site;
+    let is_reachable = |home: &NodeName| site.is_reachable(home.as_str());
+    let mut homes = BTreeSet::new();
+    for name in names {
+        let TopicHomes { required, optional } = site.homes_of_topic(call.kind, name);
+        if let Some(home) = required.filter(|home| call.joins && !is_reachable(home)) {
+            return Err(unreachable_home(home.as_str()).into());
+        }
+        homes.extend(required.into_iter().chain(optional).filter(is_reachable));
+    }
+    Ok(homes)
+}
+
+/// Lets the links send the new numbers of subscribers.
+fn wake_links(server: &Server) {
+    for shard in server.shards.iter().filter(|shard| !shard.links.is_empty()) {
+        shard.notify_progress();
+    }
+}

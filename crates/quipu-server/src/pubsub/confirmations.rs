@@ -1,0 +1,108 @@
+//! Changes of subscriptions that wait for the homes of strong channels.
+//!
+//! A home confirms a barrier within its stream of messages, at the point from which it counts the new
+//! subscribers. The change takes effect and is confirmed to the client at that point. The client thus gets
+//! exactly the messages that the home has counted it for.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use quipu_crdt::NodeName;
+use quipu_site::TopicKind;
+
+use super::channels::Channels;
+use super::held::HOLD_TIMEOUT;
+use crate::registry::{Client, Push};
+
+/// The effect of one command on a client's subscriptions.
+#[derive(Default)]
+pub(crate) struct SubscriptionChange {
+    /// The topics, each with true if the client joins it and false if it leaves it.
+    pub(crate) topics: Vec<(TopicKind, Vec<u8>, bool)>,
+    /// The barrier that each home has to confirm first.
+    pub(crate) barriers: BTreeMap<NodeName, u64>,
+    /// The encoded reply.
+    pub(crate) reply: Vec<u8>,
+}
+
+impl SubscriptionChange {
+    pub(super) fn apply(&self, client: &Rc<Client>, channels: &mut Channels) {
+        for (kind, name, joins) in &self.topics {
+            if *joins {
+                channels.add(*kind, name, client);
+            } else {
+                channels.remove(*kind, name, client.id);
+            }
+        }
+    }
+
+    fn memory(&self) -> usize {
+        // The reply has each name once more.
+        size_of::<Self>() + 2 * self.reply.len()
+    }
+}
+
+/// The unconfirmed changes of all clients, by their ids.
+#[derive(Default)]
+pub(super) struct Confirmations {
+    clients: BTreeMap<u64, Unconfirmed>,
+}
+
+struct Unconfirmed {
+    client: Rc<Client>,
+    /// The changes in the order of their commands, each with the steady clock at its command.
+    changes: VecDeque<(u64, SubscriptionChange)>,
+    memory: usize,
+}
+
+impl Confirmations {
+    pub(super) fn push(&mut self, client: &Rc<Client>, change: SubscriptionChange, now: u64) {
+        let new = || Unconfirmed { client: Rc::clone(client), changes: VecDeque::new(), memory: 0 };
+        let waiting = self.clients.entry(client.id).or_insert_with(new);
+        waiting.memory += change.memory();
+        waiting.changes.push_back((now, change));
+    }
+
+    /// Notes that a home has confirmed a barrier. Applies and confirms the changes that wait for no other.
+    pub(super) fn confirm(&mut self, home: NodeName, barrier: u64, channels: &mut Channels) {
+        for Unconfirmed { client, changes, memory } in self.clients.values_mut() {
+            for (_, change) in changes.iter_mut() {
+                change.barriers.retain(|site, awaited| *site != home || *awaited > barrier);
+            }
+            while let Some((_, change)) = changes.pop_front_if(|(_, change)| change.barriers.is_empty()) {
+                *memory -= change.memory();
+                change.apply(client, channels);
+                client.send(Push::Line(change.reply.into()));
+            }
+        }
+        self.clients.retain(|_, waiting| !waiting.changes.is_empty());
+    }
+
+    /// Applies the changes of a client whose connection ends, without confirming them.
+    pub(super) fn abandon(&mut self, client: u64, channels: &mut Channels) {
+        if let Some(Unconfirmed { client, changes, .. }) = self.clients.remove(&client) {
+            changes.iter().for_each(|(_, change)| change.apply(&client, channels));
+        }
+    }
+
+    /// Disconnects the clients that wait for a home whose confirmation is lost.
+    pub(super) fn fail(&self, home: NodeName) {
+        self.disconnect_if(&|(_, change)| change.barriers.contains_key(&home));
+    }
+
+    /// Disconnects the clients that have waited too long.
+    pub(super) fn expire(&self, now: u64) {
+        self.disconnect_if(&|(since, _)| since + HOLD_TIMEOUT <= now);
+    }
+
+    /// Returns the memory of a client's unconfirmed changes in bytes, or 0 if it has none.
+    pub(super) fn memory_of(&self, client: u64) -> usize {
+        self.clients.get(&client).map_or(0, |waiting| waiting.memory)
+    }
+
+    fn disconnect_if(&self, has_failed: &dyn Fn(&(u64, SubscriptionChange)) -> bool) {
+        for waiting in self.clients.values().filter(|waiting| waiting.changes.iter().any(has_failed)) {
+            waiting.client.kill();
+        }
+    }
+}

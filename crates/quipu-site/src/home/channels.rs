@@ -1,0 +1,183 @@
+//! Channels in the mode `strong`, and the commands of Pub/Sub that a home can run.
+//!
+//! Such a channel has the home of the key with its name. `PUBLISH` and `PUBSUB` run there, so all subscribers
+//! see one order, and the counts are those of one site. Shards have no common home, so with ranges no channel
+//! is strong.
+
+use quipu_crdt::NodeName;
+use quipu_store::{MODES, Mode, Output, Store, fits};
+
+use super::routing::{self, Place};
+use crate::protocol::{Publication, TopicKind};
+use crate::replication::Audience;
+
+/// The homes that must know a subscription before it is confirmed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct TopicHomes {
+    /// The home of a strong channel, or of the strong prefix in which a pattern lies.
+    pub required: Option<NodeName>,
+    /// The homes of further strong channels that a pattern can match. It does not fail without them.
+    pub optional: Vec<NodeName>,
+}
+
+/// A call of `PUBSUB`.
+enum Inquiry<'a> {
+    /// The channels of a kind that match a pattern.
+    Channels(TopicKind, &'a [u8]),
+    Subscribers(TopicKind, &'a [&'a [u8]]),
+    Patterns,
+}
+
+impl<'a> Inquiry<'a> {
+    fn parse(call: &'a [&'a [u8]]) -> Option<Self> {
+        let [name, subcommand, args @ ..] = call else { return None };
+        if !name.eq_ignore_ascii_case(b"pubsub") {
+            return None;
+        }
+        let pattern = args.first().copied().unwrap_or(b"*");
+        match (&subcommand.to_ascii_lowercase()[..], args.len()) {
+            (b"channels", 0 | 1) => Some(Self::Channels(TopicKind::Channel, pattern)),
+            (b"shardchannels", 0 | 1) => Some(Self::Channels(TopicKind::ShardChannel, pattern)),
+            (b"numsub", _) => Some(Self::Subscribers(TopicKind::Channel, args)),
+            (b"shardnumsub", _) => Some(Self::Subscribers(TopicKind::ShardChannel, args)),
+            (b"numpat", 0) => Some(Self::Patterns),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the place of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
+pub(crate) fn place(store: &Store, call: &[&[u8]]) -> Place {
+    if let Some(message) = Publication::of_call(call) {
+        return place_of(store, message.channel);
+    }
+    match Inquiry::parse(call) {
+        Some(Inquiry::Channels(_, pattern)) => place_of(store, literal_prefix(pattern)),
+        Some(Inquiry::Subscribers(_, channels)) => {
+            channels.iter().map(|channel| place_of(store, channel)).fold(Place::Everywhere, Place::and)
+        }
+        Some(Inquiry::Patterns) => place_of(store, b""),
+        None => Place::Everywhere,
+    }
+}
+
+/// Returns the other sites that are homes of a topic's channels.
+pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHomes {
+    let home = |name: &[u8]| match place_of(store, name) {
+        Place::Home { site, .. } if site != store.id().node.as_str() => Some(NodeName::new(&site)),
+        _ => None,
+    };
+    if kind != TopicKind::Pattern {
+        return TopicHomes { required: home(name), optional: Vec::new() };
+    }
+    let literal = literal_prefix(name);
+    let mut homes = TopicHomes { required: home(literal), optional: Vec::new() };
+    let longer = store.homes.modes().filter(|(prefix, _)| prefix.starts_with(key_of(literal)));
+    for site in longer.filter_map(|(prefix, _)| home(prefix)) {
+        if homes.required != Some(site) && !homes.optional.contains(&site) {
+            homes.optional.push(site);
+        }
+    }
+    homes
+}
+
+/// Returns true for a valid call of `PUBLISH`, `SPUBLISH` or `PUBSUB`.
+pub(super) fn is_known(call: &[&[u8]]) -> bool {
+    Publication::of_call(call).is_some() || Inquiry::parse(call).is_some()
+}
+
+/// Returns the error for a script or transaction that publishes on a strong channel away from its home.
+pub(crate) fn refusal(store: &Store, call: &[&[u8]]) -> Option<String> {
+    let Publication { kind, channel, .. } = Publication::of_call(call)?;
+    let home = homes_of(store, kind, channel).required?;
+    Some(format!(
+        "ERR {home} orders the messages of this channel: publish outside the script, or pass the channel as a key"
+    ))
+}
+
+/// Writes the reply to a call of `PUBSUB`.
+pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &mut dyn Output) {
+    let is_strong = |name: &[u8]| place_of(store, name) != Place::Everywhere;
+    match Inquiry::parse(call) {
+        None => out.error("ERR syntax error"),
+        Some(Inquiry::Channels(kind, pattern)) => {
+            let covers_all_sites = is_strong(literal_prefix(pattern));
+            let mut names = audience.topics(kind, &|name| covers_all_sites || is_strong(name));
+            names.retain(|name| fits(pattern, name));
+            out.array(names.len());
+            for name in names {
+                out.bulk(name);
+            }
+        }
+        Some(Inquiry::Subscribers(kind, channels)) => {
+            out.array(2 * channels.len());
+            for channel in channels {
+                out.bulk(channel);
+                write_count(audience.subscribers(kind, channel), out);
+            }
+        }
+        Some(Inquiry::Patterns) => {
+            let includes = |pattern: &[u8]| is_strong(b"") || is_strong(literal_prefix(pattern));
+            write_count(audience.topics(TopicKind::Pattern, &includes).len() as u64, out);
+        }
+    }
+}
+
+/// Writes the number of clients at all linked sites that receive a message.
+pub(super) fn write_receivers(audience: &Audience, message: Publication<'_>, out: &mut dyn Output) {
+    let Publication { kind, channel, .. } = message;
+    write_count(
+        audience.local_receivers(kind, channel).saturating_add(audience.remote_receivers(kind, channel)),
+        out,
+    );
+}
+
+fn write_count(count: u64, out: &mut dyn Output) {
+    out.integer(i64::try_from(count).unwrap_or(i64::MAX));
+}
+
+fn place_of(store: &Store, channel: &[u8]) -> Place {
+    if store.format() < MODES || store.is_range() {
+        return Place::Everywhere;
+    }
+    routing::place_of(store, key_of(channel), Mode::Strong)
+}
+
+/// Returns the name that decides the mode of a channel: its own, or the key whose notifications it carries.
+fn key_of(channel: &[u8]) -> &[u8] {
+    let Some(rest) = channel.strip_prefix(b"__keyspace@") else { return channel };
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    rest[digits..].strip_prefix(b"__:").unwrap_or(channel)
+}
+
+/// Returns the beginning that all names which match a pattern have in common.
+fn literal_prefix(pattern: &[u8]) -> &[u8] {
+    pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Host;
+
+    #[test]
+    fn a_subscription_needs_the_homes_of_the_strong_channels_that_it_can_match() {
+        let mut paris = Host::new("paris");
+        paris.store.set_home(b"", "tokyo", true);
+        paris.store.set_home(b"lock:eu:", "oslo", true);
+        paris.store.set_mode(b"lock:", Some(Mode::Strong));
+        for (kind, name, required, optional) in [
+            (TopicKind::Channel, "news", "", ""),
+            (TopicKind::Channel, "lock:*", "tokyo", ""),
+            (TopicKind::ShardChannel, "lock:eu:1", "oslo", ""),
+            (TopicKind::Channel, "__keyspace@12__:lock:1", "tokyo", ""),
+            (TopicKind::Pattern, "news:*", "", ""),
+            (TopicKind::Pattern, "lock:?", "tokyo", "oslo"),
+            (TopicKind::Pattern, "l[a-z]*", "", "tokyo oslo"),
+        ] {
+            let sites = |names: &str| names.split_whitespace().map(NodeName::new).collect::<Vec<_>>();
+            let expected = TopicHomes { required: sites(required).pop(), optional: sites(optional) };
+            assert_eq!(homes_of(&paris.store, kind, name.as_bytes()), expected, "{name}");
+        }
+    }
+}

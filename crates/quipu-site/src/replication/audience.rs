@@ -1,0 +1,236 @@
+//! The numbers of subscribers at all sites.
+//!
+//! Linked sites send each other the numbers that have changed, so `PUBLISH` counts without a round trip.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::NodeName;
+use quipu_store::{fits, ordered};
+use serde_bytes::Bytes;
+
+use crate::protocol::{BARRIERS, EXTENDED_MESSAGES, Effect, Message, TopicKind};
+
+/// The size at which a message is full, in bytes. Each name counts with a fixed overhead.
+const MAX_MESSAGE: usize = 1 << 20;
+const NAME_OVERHEAD: usize = 64;
+
+/// The subscribers of this site and of the others.
+#[derive(Default)]
+pub struct Audience {
+    here: SubscriberCounts,
+    sites: BTreeMap<NodeName, RemoteAudience>,
+    last_barrier: u64,
+}
+
+/// The number of subscribers of each topic that has some, by kind.
+#[derive(Default)]
+struct SubscriberCounts([BTreeMap<Vec<u8>, u64>; TopicKind::ALL.len()]);
+
+/// The subscribers that this site and another one know of each other.
+#[derive(Default)]
+struct RemoteAudience {
+    /// The numbers that the other site has last reported. They outlast the link, to account for losses.
+    counts: SubscriberCounts,
+    /// The newest format that the site reads, while it is linked.
+    format: Option<u8>,
+    /// The topics whose number here has changed, each with true if the other site knows of no subscriber.
+    unsent: BTreeMap<(TopicKind, Vec<u8>), bool>,
+    unsent_barrier: Option<u64>,
+}
+
+impl Audience {
+    /// Notes that this site has one subscriber of a topic more, or one less.
+    pub fn note(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
+        let number = self.here.of(kind, name).saturating_add_signed(if has_grown { 1 } else { -1 });
+        self.here.set(kind, name, number);
+        for site in self.sites.values_mut().filter(|site| site.knows(kind)) {
+            // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
+            let topic = (kind, name.to_vec());
+            let is_unknown = site.unsent.remove(&topic).unwrap_or(has_grown && number == 1);
+            if number > 0 || !is_unknown {
+                site.unsent.insert(topic, is_unknown);
+            }
+        }
+    }
+
+    /// Asks a site to confirm that it counts this site's present subscribers. Returns the number of this
+    /// barrier, or `None` without a link. A confirmation also stands for all lower numbers.
+    pub fn add_barrier(&mut self, site: NodeName) -> Option<u64> {
+        let site = self.sites.get_mut(&site).filter(|site| site.format >= Some(BARRIERS))?;
+        self.last_barrier += 1;
+        site.unsent_barrier = Some(self.last_barrier);
+        site.unsent_barrier
+    }
+
+    /// Forgets the subscribers of a site that has stopped. They miss nothing.
+    pub fn forget(&mut self, site: NodeName) {
+        self.sites.remove(&site);
+    }
+
+    /// Forgets the unlinked sites that are no longer members.
+    pub(crate) fn retain_members(&mut self, members: &[NodeName]) {
+        self.sites.retain(|name, site| site.format.is_some() || members.contains(name));
+    }
+
+    /// Begins a link to a site that reads formats up to `newest`.
+    pub(crate) fn link(&mut self, name: NodeName, newest: u8) {
+        let mut site = RemoteAudience { format: Some(newest), ..RemoteAudience::default() };
+        let kinds = TopicKind::ALL.into_iter().filter(|kind| site.knows(*kind));
+        let topics =
+            kinds.flat_map(|kind| self.here.names(kind).map(move |name| ((kind, name.to_vec()), true)));
+        site.unsent = ordered::collect(topics);
+        self.sites.insert(name, site);
+    }
+
+    pub(crate) fn unlink(&mut self, name: NodeName) {
+        if let Some(site) = self.sites.get_mut(&name) {
+            *site = RemoteAudience { counts: std::mem::take(&mut site.counts), ..RemoteAudience::default() };
+        }
+    }
+
+    /// Sends the next changed numbers to a site, if there are any. Returns true if it then has all.
+    pub(crate) fn send(&mut self, to: NodeName, out: &mut Vec<Effect>) -> bool {
+        let has_news = |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();
+        let Some(site) = self.sites.get_mut(&to).filter(has_news) else { return true };
+        let mut topics = Vec::new();
+        let mut size = 0;
+        while size < MAX_MESSAGE
+            && let Some((topic, _)) = site.unsent.pop_first()
+        {
+            size += NAME_OVERHEAD + topic.1.len();
+            topics.push(topic);
+        }
+        let counts = topics.iter().map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));
+        let is_complete = site.unsent.is_empty();
+        let message = if site.format >= Some(BARRIERS) {
+            let barrier = site.unsent_barrier.take_if(|_| is_complete);
+            Message::Subscriptions { counts: counts.collect(), barrier }
+        } else {
+            Message::Subscribers(
+                counts.map(|(kind, name, n)| (kind == TopicKind::Pattern, name, n)).collect(),
+            )
+        };
+        out.push(Effect::Send(to, message.encode()));
+        is_complete
+    }
+
+    pub(crate) fn learn(&mut self, from: NodeName, kind: TopicKind, name: &[u8], number: u64) {
+        if let Some(site) = self.sites.get_mut(&from) {
+            site.counts.set(kind, name, number);
+        }
+    }
+
+    /// Returns the number of clients of this site that receive a message on a channel, as Redis counts them.
+    pub(crate) fn local_receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
+        self.here.receivers(kind, channel)
+    }
+
+    /// Returns the number of clients of the linked sites that receive a message on a channel.
+    pub fn remote_receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
+        self.linked().map(|counts| counts.receivers(kind, channel)).fold(0, u64::saturating_add)
+    }
+
+    /// Returns true if another site has last reported a receiver of a channel.
+    pub fn has_receiver(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
+        self.sites.get(&site).is_some_and(|site| site.counts.receivers(kind, channel) > 0)
+    }
+
+    /// Returns true if a linked site has a receiver of a channel, or runs a release that does not report them.
+    pub fn may_receive(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
+        self.has_receiver(site, kind, channel)
+            || self.sites.get(&site).is_some_and(|site| !site.knows(TopicKind::Channel))
+    }
+
+    /// Returns the number of subscribers of exactly this topic, here and at the linked sites.
+    pub(crate) fn subscribers(&self, kind: TopicKind, name: &[u8]) -> u64 {
+        self.linked().map(|counts| counts.of(kind, name)).fold(self.here.of(kind, name), u64::saturating_add)
+    }
+
+    /// Returns the topics with subscribers here, and those at linked sites for which `includes` is true.
+    pub(crate) fn topics(&self, kind: TopicKind, includes: &dyn Fn(&[u8]) -> bool) -> BTreeSet<&[u8]> {
+        let remote = self.linked().flat_map(|counts| counts.names(kind)).filter(|name| includes(name));
+        ordered::collect(self.here.names(kind).chain(remote))
+    }
+
+    fn linked(&self) -> impl Iterator<Item = &SubscriberCounts> {
+        self.sites.values().filter(|site| site.format.is_some()).map(|site| &site.counts)
+    }
+}
+
+impl RemoteAudience {
+    /// Returns true if the site is linked, and its release exchanges the numbers of this kind.
+    fn knows(&self, kind: TopicKind) -> bool {
+        self.format >= Some(if kind == TopicKind::ShardChannel { BARRIERS } else { EXTENDED_MESSAGES })
+    }
+}
+
+impl SubscriberCounts {
+    fn set(&mut self, kind: TopicKind, name: &[u8], number: u64) {
+        if number == 0 {
+            self.0[kind as usize].remove(name);
+        } else {
+            self.0[kind as usize].insert(name.to_vec(), number);
+        }
+    }
+
+    fn of(&self, kind: TopicKind, name: &[u8]) -> u64 {
+        self.0[kind as usize].get(name).copied().unwrap_or(0)
+    }
+
+    fn names(&self, kind: TopicKind) -> impl Iterator<Item = &[u8]> {
+        self.0[kind as usize].keys().map(Vec::as_slice)
+    }
+
+    fn receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
+        let patterns = self.0[TopicKind::Pattern as usize].iter();
+        let matching = patterns.filter(|(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
+        matching.map(|(_, number)| *number).fold(self.of(kind, channel), u64::saturating_add)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::TopicKind::{Channel, Pattern, ShardChannel};
+
+    /// Returns the next message for a site.
+    fn next(audience: &mut Audience, to: &str) -> Vec<u8> {
+        let mut out = Vec::new();
+        audience.send(to.into(), &mut out);
+        let [Effect::Send(_, message)] = &out[..] else { return Vec::new() };
+        message.clone()
+    }
+
+    #[test]
+    fn an_earlier_release_gets_only_what_it_knows() {
+        let mut audience = Audience::default();
+        audience.note(Pattern, b"p*", true);
+        audience.note(ShardChannel, b"s", true);
+        audience.link("four".into(), 4);
+        audience.link("five".into(), 5);
+        audience.note(Channel, b"short", true);
+        audience.note(Channel, b"short", false);
+        assert_eq!(audience.add_barrier("five".into()), None);
+        assert_eq!(next(&mut audience, "four"), []);
+        assert_eq!(
+            next(&mut audience, "five"),
+            Message::Subscribers(vec![(true, Bytes::new(b"p*"), 1)]).encode()
+        );
+        assert!(audience.may_receive("four".into(), Channel, b"c"));
+        assert!(!audience.may_receive("five".into(), Channel, b"c"));
+    }
+
+    #[test]
+    fn a_barrier_follows_all_numbers() {
+        let mut audience = Audience::default();
+        audience.link("home".into(), BARRIERS);
+        audience.note(Channel, &vec![b'a'; MAX_MESSAGE], true);
+        audience.note(Channel, b"b", true);
+        let added = audience.add_barrier("home".into());
+        let barriers = [(); 2].map(|()| match Message::decode(&next(&mut audience, "home")) {
+            Some(Message::Subscriptions { barrier, .. }) => barrier,
+            _ => panic!("no numbers"),
+        });
+        assert_eq!(barriers, [None, added]);
+    }
+}

@@ -1,0 +1,62 @@
+//! Keyspace notifications for forwarded commands and for the writes of other sites.
+
+use super::{Cluster, send_all};
+use crate::Client;
+
+/// Returns a subscriber of all events at each site, after a setting has reached all sites.
+fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client; N] {
+    let mut subscribers = cluster.clients();
+    for (subscriber, settings) in subscribers.iter_mut().zip(settings) {
+        subscriber.expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
+        subscriber.call("INCR settings");
+        subscriber.call(&format!("WAIT {} 0", N - 1));
+    }
+    for subscriber in &mut subscribers {
+        subscriber.call("PSUBSCRIBE __keyevent@*");
+    }
+    subscribers
+}
+
+/// Returns the events of each site, up to a message that follows all writes that `last` has seen.
+fn events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client) -> [String; N] {
+    last.call("PUBLISH __keyevent@end x");
+    subscribers.each_mut().map(|subscriber| {
+        let events =
+            std::iter::from_fn(|| Some(subscriber.reply().split_once("__:")?.1.replace(['"', ']'], "")));
+        events.collect::<Vec<_>>().join(", ")
+    })
+}
+
+const ON: &str = "notify-keyspace-events EA";
+
+#[test]
+fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
+    let cluster = Cluster::<3>::start("");
+    let mut subscribers = listen(&cluster, [ON; 3]);
+    let [mut paris, mut tokyo, _] = cluster.clients();
+    for (lines, expected) in [
+        ("SET lock a NX PX 60000", "set lock, expire lock"),
+        ("EVAL \"redis.call('hset', KEYS[1], 'f', 1) redis.call('del', 'lock')\" 1 h", "hset h, del lock"),
+        ("MULTI; RPUSH q a; LPOP q; EXEC", "rpush q, lpop q, del q"),
+    ] {
+        send_all(&mut tokyo, lines);
+        assert_eq!(events(&mut subscribers, &mut tokyo), [expected, expected, ""], "{lines}");
+    }
+    tokyo.send(b"BLPOP q 0\r\n");
+    paris.call("RPUSH q a b");
+    tokyo.reply();
+    assert_eq!(events(&mut subscribers, &mut tokyo), ["rpush q, lpop q", "lpop q", ""]);
+}
+
+#[test]
+fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys() {
+    let cluster = Cluster::<3>::start("--consistency order:=strong");
+    let all = format!("{ON} notify-remote-writes yes");
+    let mut subscribers = listen(&cluster, ["notify-keyspace-events Ex", ON, &all]);
+    let [mut paris, mut tokyo, _] = cluster.clients();
+    send_all(&mut paris, "INCR order:1; SADD cart a; RENAME cart old");
+    let everything = "incrby order:1, sadd cart, rename_from cart, rename_to old";
+    assert_eq!(events(&mut subscribers, &mut paris), ["", "incrby order:1", everything]);
+    tokyo.call("DEL order:1");
+    assert_eq!(events(&mut subscribers, &mut tokyo), ["", "del order:1", "del order:1"]);
+}

@@ -1,0 +1,75 @@
+//! Channels in the mode `strong` behave as on one Redis.
+
+use super::{Cluster, message, send_all};
+
+const STRONG: &str = "--consistency lock:=strong";
+
+#[test]
+fn a_forwarded_publish_counts_the_receivers_at_all_sites() {
+    let cluster = Cluster::<3>::start("");
+    let mut subscribers = [0, 1, 2].map(|at| cluster.subscribe(at, "wake"));
+    let [mut paris, mut tokyo, _] = cluster.clients();
+    subscribers[2].call("PSUBSCRIBE w*");
+    paris.until("PUBLISH w x", |reply| reply == ":1");
+    paris.until("PUBSUB NUMSUB wake", |reply| reply.ends_with(":3]"));
+    tokyo.expect(&[("EVAL \"return redis.call('PUBLISH', 'wake', 'up')\" 0", ":4")]);
+    assert_eq!(send_all(&mut tokyo, "MULTI; LPOP jobs; PUBLISH wake up; EXEC")[3], "*[$-1 :4]");
+}
+
+#[test]
+fn a_subscription_is_confirmed_once_the_home_counts_it() {
+    let cluster = Cluster::<2>::start(STRONG);
+    let [mut paris, mut subscriber] = cluster.clients();
+    for (join, leave) in [("SUBSCRIBE lock:1", "UNSUBSCRIBE"), ("PSUBSCRIBE lo*", "PUNSUBSCRIBE")] {
+        // The first message is still on its way when the client subscribes, and the second when it leaves.
+        paris.expect(&[("PUBLISH lock:1 early", ":0")]);
+        assert!(subscriber.call(join).contains("subscribe"));
+        paris.expect(&[("PUBLISH lock:1 counted", ":1")]);
+        assert!(subscriber.call(leave).ends_with("\"counted\"]"));
+        assert!(subscriber.reply().contains("unsubscribe"));
+        paris.expect(&[("PUBLISH lock:1 late", ":0")]);
+    }
+    subscriber.expect(&[("PING", "+PONG")]);
+}
+
+#[test]
+fn replies_keep_their_order_behind_a_deferred_confirmation() {
+    let cluster = Cluster::<2>::start(STRONG);
+    let lines = "SUBSCRIBE lock:1; SUBSCRIBE news; SUBSCRIBE; UNSUBSCRIBE lock:1; PING; UNSUBSCRIBE; ECHO x";
+    let [mut paris, mut tokyo] = cluster.clients();
+    assert_eq!(send_all(&mut tokyo, lines), send_all(&mut paris, lines));
+}
+
+#[test]
+fn a_subscriber_is_disconnected_when_its_home_no_longer_counts_it() {
+    let cluster = Cluster::<2>::start(STRONG);
+    let [holder, mut other] = ["lock:1", "news"].map(|channel| cluster.subscribe(1, channel));
+    cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
+    assert_eq!(holder.rest(), "");
+    assert!(other.call("SUBSCRIBE lock:1").starts_with("-LOADING paris"));
+    other.expect(&[("PSUBSCRIBE *", "*[\"psubscribe\" \"*\" :2]")]);
+}
+
+#[test]
+fn all_subscribers_see_one_order_and_all_sites_one_count() {
+    let cluster = Cluster::<3>::start("--consistency strong");
+    let [mut paris, mut tokyo, mut oslo] = cluster.clients();
+    let mut subscribers = cluster.clients();
+    for (count, subscriber) in (1..).zip(&mut subscribers) {
+        subscriber.call("SUBSCRIBE news");
+        tokyo.expect(&[("PUBSUB NUMSUB news", &format!("*[\"news\" :{count}]"))]);
+    }
+    subscribers[2].call("PSUBSCRIBE x*");
+    subscribers[2].call("SUBSCRIBE other");
+    assert_eq!(send_all(&mut tokyo, "PUBSUB NUMPAT; PUBSUB CHANNELS o*"), [":1", "*[\"other\"]"]);
+    for (name, publisher) in [("p", &mut paris), ("t", &mut tokyo), ("o", &mut oslo)] {
+        publisher.send(format!("PUBLISH news {name}1\r\nPUBLISH news {name}2\r\n").as_bytes());
+    }
+    assert!(
+        [&mut paris, &mut tokyo, &mut oslo].iter_mut().all(|one| [one.reply(), one.reply()] == [":3"; 2])
+    );
+    let orders = subscribers.each_mut().map(|subscriber| [(); 6].map(|()| subscriber.reply()));
+    assert!(orders.iter().all(|order| *order == orders[0]), "{orders:?}");
+    assert_eq!(send_all(&mut oslo, "MULTI; PUBLISH news last; EXEC")[2], "*[:3]");
+    assert_eq!(subscribers[2].reply(), message("news", "last"));
+}
