@@ -111,7 +111,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let (policy, samples) = server.shards.first().site.store.eviction.policy();
     shard.site.store.set_policy(policy, samples);
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
-    for (kind, name, _) in server.global.broker.channels().subscribers() {
+    for (kind, name, _) in server.global.broker.subscribers() {
         shard.site.audience_mut().note(kind, name, true);
     }
     server.shards.add(shard);

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
+use quipu_site::TopicKind;
 use tokio::sync::Notify;
 
 use super::channels::Channels;
@@ -97,6 +98,11 @@ impl Broker {
 
     pub(crate) fn note_pressure(&mut self, range: u16, pressure: Pressure) {
         self.congestion.update(Some(range), pressure);
+    }
+
+    /// Returns all subscriptions, also the unconfirmed ones, each with its client.
+    pub(crate) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
+        self.channels.subscribers().chain(self.confirmations.subscribers())
     }
 
     pub(crate) const fn channels(&self) -> &Channels {

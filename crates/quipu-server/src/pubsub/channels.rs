@@ -97,8 +97,11 @@ impl Channels {
         (self.dropped.get(), self.disconnected.get())
     }
 
-    /// Accounts for a message that arrived at a steady time and cannot be delivered.
-    pub(crate) fn note_lost(&self, channel: &[u8], time: u64) {
+    /// Accounts for an encoded message or signal that arrived at a steady time and cannot be delivered.
+    pub(crate) fn note_lost(&self, message: &[u8], time: u64) {
+        let Some(Publication { channel, .. }) = Publication::decode(message) else {
+            return self.disconnect_dropped(Signal::decode(message));
+        };
         self.count_dropped(u64::from(self.receivers(channel).next().is_some()));
         self.disconnect(Some(channel), time);
     }
@@ -115,8 +118,9 @@ impl Channels {
 
     /// Disconnects the subscribers of the topics for which `is_cut_off` is true.
     pub(crate) fn disconnect_topics(&self, is_cut_off: &dyn Fn(TopicKind, &[u8]) -> bool) {
-        for (.., subscribers) in self.topics().filter(|(kind, name, _)| is_cut_off(*kind, name)) {
-            subscribers.iter().for_each(|subscriber| self.kill(subscriber));
+        let topics = self.topics().filter(|(kind, name, _)| is_cut_off(*kind, name));
+        for subscriber in topics.flat_map(|(.., subscribers)| subscribers) {
+            self.kill(subscriber);
         }
     }
 
@@ -185,7 +189,7 @@ impl Channels {
     }
 
     /// Returns all subscriptions, each with its client.
-    pub(crate) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
+    pub(super) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
         self.topics().flat_map(|(kind, name, all)| all.iter().map(move |one| (kind, name, &*one.client)))
     }
 

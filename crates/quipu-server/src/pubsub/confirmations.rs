@@ -81,7 +81,9 @@ impl Confirmations {
     /// Applies the changes of a client whose connection ends, without confirming them.
     pub(super) fn abandon(&mut self, client: u64, channels: &mut Channels) {
         if let Some(Unconfirmed { client, changes, .. }) = self.clients.remove(&client) {
-            changes.iter().for_each(|(_, change)| change.apply(&client, channels));
+            for (_, change) in changes {
+                change.apply(&client, channels);
+            }
         }
     }
 
@@ -98,6 +100,14 @@ impl Confirmations {
     /// Returns the memory of a client's unconfirmed changes in bytes, or 0 if it has none.
     pub(super) fn memory_of(&self, client: u64) -> usize {
         self.clients.get(&client).map_or(0, |waiting| waiting.memory)
+    }
+
+    /// Returns the subscriptions that are not in effect yet, each with its client.
+    pub(super) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
+        self.clients.values().flat_map(|Unconfirmed { client, changes, .. }| {
+            let joined = changes.iter().flat_map(|(_, change)| &change.topics).filter(|(.., joins)| *joins);
+            joined.map(move |(kind, name, _)| (*kind, &name[..], &**client))
+        })
     }
 
     fn disconnect_if(&self, has_failed: &dyn Fn(&(u64, SubscriptionChange)) -> bool) {

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quipu_crdt::{NodeName, VersionVector, wire};
-use quipu_site::Publication;
 
 use super::channels::Channels;
 use super::congestion::MAX_QUEUE;
@@ -38,7 +37,7 @@ struct HeldQueue {
 
 enum HeldEntry {
     Stamp(VersionVector),
-    /// A published message or a barrier.
+    /// A published message, a barrier or a list of dropped messages.
     Message(Vec<u8>),
 }
 
@@ -134,9 +133,7 @@ impl HeldQueue {
                 HeldEntry::Stamp(_) => stamp = Some((arrival, entry)),
                 HeldEntry::Message(message) => {
                     self.memory -= OVERHEAD + message.len();
-                    if let Some(message) = Publication::decode(&message) {
-                        channels.note_lost(message.channel, arrival);
-                    }
+                    channels.note_lost(&message, arrival);
                 }
             }
         }
@@ -154,6 +151,7 @@ mod tests {
     use std::num::NonZeroU64;
 
     use quipu_crdt::{Dot, ReplicaId};
+    use quipu_site::Publication;
     use serde_bytes::Bytes;
 
     use super::*;

@@ -118,7 +118,7 @@ impl Server {
         }
         let user = |client: &Client| acl.users().get(&client.user());
         let removed = global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id);
-        let denied = global.broker.channels().subscribers().filter(|(kind, name, client)| {
+        let denied = global.broker.subscribers().filter(|(kind, name, client)| {
             !user(client).is_some_and(|user| user.allows_channel(name, *kind == TopicKind::Pattern))
         });
         for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {

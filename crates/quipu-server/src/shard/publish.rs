@@ -87,10 +87,10 @@ impl Shard {
         match self.held_messages.receive(from, message, &|version| serves(&self.site, version), steady()) {
             Ok(Some(message)) => self.deliver(global, from, &message),
             Ok(None) => self.release_messages(global),
-            Err(refused) => match Publication::decode(&refused) {
-                Some(message) => global.broker.channels().note_lost(message.channel, steady()),
-                None => global.broker.fail_barriers(from),
-            },
+            Err(refused) => {
+                global.broker.channels().note_lost(&refused, steady());
+                global.broker.fail_barriers(from);
+            }
         }
     }
 

@@ -93,11 +93,11 @@ impl Audience {
         let has_news = |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();
         let Some(site) = self.sites.get_mut(&to).filter(has_news) else { return true };
         let mut topics = Vec::new();
-        let mut size = 0;
-        while size < MAX_MESSAGE
+        let mut bytes = 0;
+        while bytes < MAX_MESSAGE
             && let Some((topic, _)) = site.unsent.pop_first()
         {
-            size += NAME_OVERHEAD + topic.1.len();
+            bytes += NAME_OVERHEAD + topic.1.len();
             topics.push(topic);
         }
         let counts = topics.iter().map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));

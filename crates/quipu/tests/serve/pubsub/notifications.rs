@@ -1,7 +1,9 @@
 //! Keyspace notifications for forwarded commands and for the writes of other sites.
 
 use super::{Cluster, send_all};
-use crate::Client;
+use crate::nats::Nats;
+use crate::proxy::Proxy;
+use crate::{Client, Site};
 
 /// Returns a subscriber of all events at each site, after a setting has reached all sites.
 fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client; N] {
@@ -59,4 +61,32 @@ fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys()
     assert_eq!(events(&mut subscribers, &mut paris), ["", "incrby order:1", everything]);
     tokyo.call("DEL order:1");
     assert_eq!(events(&mut subscribers, &mut tokyo), ["", "del order:1", "del order:1"]);
+}
+
+#[test]
+fn the_events_of_a_partition_arrive_once_when_it_ends() {
+    let cluster = Cluster::<2>::start("--notify-remote-writes yes");
+    let mut subscribers = listen(&cluster, [ON; 2]);
+    let [mut paris, _] = cluster.clients();
+    cluster.proxies.iter().for_each(Proxy::cut);
+    send_all(&mut paris, "SET a 1; DEL a");
+    cluster.proxies.iter().for_each(Proxy::heal);
+    paris.expect(&[("WAIT 1 0", ":1")]);
+    assert_eq!(events(&mut subscribers, &mut paris), ["set a, del a"; 2]);
+}
+
+#[test]
+#[ignore = "needs NATS"]
+fn a_read_replica_raises_the_events_in_the_shared_log() {
+    let nats = Nats::start();
+    let options = format!("{} --notify-keyspace-events EA --notify-remote-writes yes", nats.option());
+    let paris = Site::start("paris", &options);
+    let mut writer = paris.client();
+    writer.until("SET k v", |reply| reply == "+OK");
+    let replica = Site::start("reader", &format!("{options} --read-only"));
+    let mut subscriber = replica.client();
+    subscriber.until("GET k", |reply| reply == "\"v\"");
+    subscriber.call("PSUBSCRIBE __keyevent@*");
+    send_all(&mut writer, "LPUSH q a; UNLINK k");
+    assert_eq!(events(&mut [subscriber], &mut writer), ["lpush q, del k"]);
 }
