@@ -114,6 +114,7 @@ pub use protocol::{Output, Recording, Replies, Reply, elements_of, fits, play, s
 pub use replay::{FIELD_TTLS, PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
+pub use store::races::{Race, RaceKind, RaceTally, Races};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,

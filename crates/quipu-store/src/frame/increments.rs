@@ -55,6 +55,7 @@ impl IncrementWriter {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct IncrementReader<'a> {
     rest: &'a [u8],
     key: Vec<u8>,

@@ -11,7 +11,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer, is,
     reply, write_map,
 };
-use crate::store::{Store, real_expiry};
+use crate::store::{Store, races, real_expiry};
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
 use crate::types::string::writes::write_string;
 use crate::types::{ENTRY, Kind, Typed};
@@ -21,6 +21,7 @@ pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     for key in args {
         if store.has(key) {
             store.clear(key);
+            races::note_deleted(store, key);
             removed += 1;
         }
     }

@@ -13,6 +13,7 @@
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key.
+//! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
 //! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`, `protocol`, `types`.
@@ -28,6 +29,7 @@ mod missing;
 mod modes;
 mod outbox;
 mod peers;
+pub(crate) mod races;
 mod replay;
 mod replication;
 mod save;
@@ -61,6 +63,7 @@ pub use homes::{Forced, HomeMap};
 use missing::{MissingValues, patched};
 pub use outbox::Outbox;
 pub use peers::PeerStatus;
+use races::Races;
 pub use replay::Replay;
 pub(crate) use replay::{is_held, real_expiry};
 pub use replication::Receipt;
@@ -112,6 +115,8 @@ pub struct Store {
     pub answers: Answers,
     /// The linked sites.
     pub peers: PeerStatus,
+    /// The races between writes of this site and of others.
+    pub races: Races,
     /// The data directories from which sites sell stocks.
     pub directories: Directories,
     /// The known scripts.
@@ -183,6 +188,7 @@ impl Store {
             homes: HomeMap::default(),
             answers: Answers::default(),
             peers: PeerStatus::default(),
+            races: Races::new(seed),
             directories: Directories::new(me.incarnation),
             scripts: Scripts::default(),
             replay: Replay::default(),
@@ -214,6 +220,7 @@ impl Store {
         self.id_time = old.id_time;
         self.is_range = old.is_range;
         self.peers.take_place_of(&mut old.peers);
+        self.races.take_place_of(&mut old.races);
         self.directories = std::mem::take(&mut old.directories);
         self.keys.set_time(old.now);
         self.write_format(old.format);

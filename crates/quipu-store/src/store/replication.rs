@@ -10,6 +10,7 @@ use super::events::{FILTER_FIELD, Origin};
 use super::expiry::expiry_to_retain;
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
+use super::races::find_races;
 use super::writes::TIMES;
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
@@ -270,6 +271,7 @@ impl Store {
         }
         let frame = Frame::of(header, frame.to_vec());
         let seen = self.history.seen_by(incarnation).to_vec();
+        find_races(self, &parsed, &seen);
         self.apply(parsed, incarnation, &seen, false);
         self.history.set_known(incarnation, frame.last);
         self.recent.add(frame);

@@ -8,7 +8,7 @@ use quipu_rdb::Value;
 use super::Fields;
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
-use crate::store::{Portable, Store};
+use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Visible;
 use crate::types::{Change, Target};
@@ -30,8 +30,10 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     store.refresh(key);
     let mut new = 0;
     for [field, value] in pairs {
-        new += usize::from(store.field(key, field)?.is_none());
+        let is_new = store.field(key, field)?.is_none();
         store.write_field(key, field, value);
+        races::note_added(store, key, is_new.then_some(*field));
+        new += usize::from(is_new);
     }
     Ok(new)
 }
@@ -41,6 +43,7 @@ pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if free {
         store.refresh(args[0]);
         store.write_field(args[0], args[1], args[2]);
+        races::note_added(store, args[0], [args[1]]);
     }
     reply(out, free)
 }
@@ -52,6 +55,7 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         // Removing the last field can reveal another type under the key, and then reading a field fails.
         if store.field(args[0], field).unwrap_or_default().is_some() {
             store.clear_field(args[0], field);
+            races::note_removed(store, args[0], [field]);
             removed += 1;
         }
     }
@@ -84,6 +88,7 @@ pub(crate) fn hstrlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 }
 
 pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    races::note_counted(store, args[0]);
     reply(out, store.part::<Fields>(args[0])?.map_or(0, Fields::len))
 }
 

@@ -66,6 +66,14 @@ impl Fields {
         }
     }
 
+    /// Returns the written values and the increments of a field.
+    pub(crate) fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
+        match self {
+            Self::Small(block) => block.find(field).ok().map(|entry| Cow::Owned(block.value(&entry))),
+            Self::Large(large) => large.table.get(field).map(Cow::Borrowed),
+        }
+    }
+
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
         if let Self::Small(block) = self { packed::sums_in(block, field) > 1 } else { true }
     }

@@ -15,7 +15,7 @@ use crate::protocol::{
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
     unlimited,
 };
-use crate::store::{Portable, Store};
+use crate::store::{Portable, Store, races};
 use crate::types::{AnyChange, Change};
 
 const ZERO_RANK: ErrorReply = ErrorReply::new(
@@ -43,7 +43,7 @@ fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> 
     }
     if count > 0 {
         let removed = between(list, range).into_iter().collect();
-        cut_elements(store, key, removed);
+        claim_elements(store, key, removed);
     }
     taken
 }
@@ -74,6 +74,7 @@ pub(crate) fn push(
             values.reverse();
         }
         push_new(store, key, is_head, &values)?;
+        races::note_pushed(store, key);
     }
     reply(out, store.part::<List>(key)?.map_or(0, List::len))
 }
@@ -94,6 +95,7 @@ pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dy
 }
 
 pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    races::note_counted(store, args[0]);
     reply(out, store.part::<List>(args[0])?.map_or(0, List::len))
 }
 
@@ -157,7 +159,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             // The search ran from the tail.
             found.reverse();
         }
-        cut_elements(store, key, joined(found));
+        claim_elements(store, key, joined(found));
     }
     Ok(())
 }
@@ -308,6 +310,13 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Pos
     } else {
         store.change(&part(key, ListChange::Cut(ranges)));
     }
+}
+
+/// Removes the elements between positions for a command whose reply shows that it has removed them.
+fn claim_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Position>)>) {
+    let first = ranges.first().map(|(first, _)| first.clone());
+    cut_elements(store, key, ranges);
+    races::note_removed(store, key, first);
 }
 
 /// Returns the mark of this incarnation, and the least number of its next change.

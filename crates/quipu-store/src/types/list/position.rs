@@ -26,7 +26,7 @@ const WHOLE: u8 = 4;
 const ROOM: i64 = 1 << 32;
 
 /// One step of a position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Step {
     /// The author's clock in ms, or a later time if the end of the list has one. Negative at the head.
     pub(crate) time: i64,
@@ -39,7 +39,7 @@ pub(crate) struct Step {
 }
 
 /// A path of steps. Nearly all have one. A path comes before its extensions.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) first: Step,
     pub(crate) more: Vec<Step>,

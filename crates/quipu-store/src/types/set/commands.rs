@@ -11,7 +11,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
-use crate::store::{Portable, Store};
+use crate::store::{Portable, Store, races};
 use crate::types::{Change, distinct};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching.
@@ -25,10 +25,11 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
-    let new = distinct(new.collect()).len();
+    let new = distinct(new.collect());
     store.refresh(key);
     add_members(store, key, members);
-    reply(out, new)
+    races::note_added(store, key, new.iter().copied());
+    reply(out, new.len())
 }
 
 pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -56,6 +57,7 @@ pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    races::note_counted(store, args[0]);
     reply(out, store.part::<Members>(args[0])?.map_or(0, Members::len))
 }
 
@@ -214,8 +216,9 @@ pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
 }
 
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
-    let members = members.iter().map(|member| Bytes::new(member)).collect();
-    store.change(&Change::Remove { key: Bytes::new(key), members });
+    let names = members.iter().map(|member| Bytes::new(member)).collect();
+    store.change(&Change::Remove { key: Bytes::new(key), members: names });
+    races::note_removed(store, key, members);
 }
 
 impl Portable for Members {

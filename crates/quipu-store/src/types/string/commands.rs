@@ -16,7 +16,7 @@ use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
     index_range, integer, is, reply, unsigned,
 };
-use crate::store::Store;
+use crate::store::{Store, races};
 use crate::types::HllShares;
 use crate::types::counter::partial_sum::PackedSum;
 use conditions::Comparison;
@@ -160,6 +160,11 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         } else {
             write_string(store, key, value, options.keeps_expiry);
         }
+        if options.if_missing {
+            races::note_created(store, key);
+        } else if options.answers_old {
+            races::note_swapped(store, key);
+        }
         if let Some(expiry) = expiry {
             store.expire_at(key, expiry);
         }
@@ -188,6 +193,7 @@ pub(crate) fn setex(
 pub(crate) fn getset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
+    races::note_swapped(store, args[0]);
     reply(out, old)
 }
 
@@ -195,6 +201,7 @@ pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.clear(args[0]);
+        races::note_deleted(store, args[0]);
     }
     reply(out, old)
 }
@@ -227,6 +234,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         for [key, value] in pairs {
             store.refresh(key);
             claim(store, key, value, false);
+            races::note_created(store, key);
         }
     }
     reply(out, free)

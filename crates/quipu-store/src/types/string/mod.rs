@@ -397,6 +397,11 @@ impl Scalar {
         self.present().max_by_key(|write| write.rank(history))
     }
 
+    /// Returns the time and the value of a write whose dot passes a test, even if another write has won.
+    pub(crate) fn write_by(&self, test: impl Fn(Dot) -> bool) -> Option<(u64, &[u8])> {
+        self.present().find(|write| test(write.dot)).map(|write| (write.at, write.value.bytes()))
+    }
+
     /// Returns the write that readers see, unless they see a number.
     pub(crate) fn base(&self, history: &History) -> Option<Dot> {
         let latest = self.latest(history)?;

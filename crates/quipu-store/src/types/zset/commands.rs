@@ -9,6 +9,8 @@ pub(crate) mod unions;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
+
 use super::SortedSet;
 use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
@@ -18,7 +20,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
     keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
-use crate::store::Store;
+use crate::store::{Store, races};
 use crate::types::distinct;
 use crate::types::string::Rule;
 
@@ -137,14 +139,16 @@ fn add(
     options: &ZaddOptions,
 ) -> Result<(usize, usize)> {
     let set = store.part::<SortedSet>(key)?;
-    let (mut added, mut changed) = (0, 0);
+    let (mut added, mut changed) = (SmallVec::<[&[u8]; 4]>::new(), 0);
     // The members that this command names several times.
     let mut latest = BTreeMap::new();
     let mut written = Vec::with_capacity(scores.len());
     for (member, score) in scores {
         let known = latest.get(member).copied().or_else(|| set?.score(member));
         let Some(new) = options.apply(known, *score)? else { continue };
-        added += usize::from(known.is_none());
+        if known.is_none() {
+            added.push(member);
+        }
         changed += usize::from(known.is_some_and(|known| known != new));
         written.push((*member, new));
         if scores.len() > 1 {
@@ -155,8 +159,9 @@ fn add(
     if !written.is_empty() {
         store.refresh(key);
         write_scores(store, key, options.rule(), &written);
+        races::note_added(store, key, added.iter().copied());
     }
-    Ok((added, changed))
+    Ok((added.len(), changed))
 }
 
 pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -192,10 +197,12 @@ pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let there = args[1..].iter().filter(|member| set.is_some_and(|set| set.score(member).is_some()));
     let there = distinct(there.copied().collect());
     remove_scores(store, args[0], &there);
+    races::note_removed(store, args[0], &there);
     reply(out, there.len())
 }
 
 pub(crate) fn zcard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    races::note_counted(store, args[0]);
     reply(out, store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len))
 }
 
@@ -281,6 +288,7 @@ pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -
         taken.reverse();
     }
     remove(store, key, &taken);
+    races::note_removed(store, key, taken.iter().map(|(member, _)| &member[..]));
     taken
 }
 

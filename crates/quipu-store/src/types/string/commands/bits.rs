@@ -7,7 +7,7 @@ use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::ordered;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
-use crate::store::Store;
+use crate::store::{Store, races};
 use crate::types::Kind;
 use crate::types::string::bits::{has, with_bit};
 use crate::types::string::value::LONGEST;
@@ -45,6 +45,9 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     store.require(BITS, "bitmaps")?;
     let before = bit_of(store, args[0], at)?;
     set_bit(store, args[0], at, is_one, before);
+    if is_one && !before.0 {
+        races::note_bit_set(store, args[0], at);
+    }
     reply(out, before.0)
 }
 

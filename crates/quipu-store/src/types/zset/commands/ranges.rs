@@ -6,7 +6,7 @@ use super::{keep_scores, owned, remove};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
 };
-use crate::store::Store;
+use crate::store::{Store, races};
 use crate::types::zset::SortedSet;
 
 /// The order by which a range is given.
@@ -171,8 +171,9 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     keep_scores(store, args[0], &owned(members), out)
 }
 
-pub(crate) fn count_range(store: &Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
+pub(crate) fn count_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
+    races::note_counted(store, args[0]);
     reply(out, store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()))
 }
 

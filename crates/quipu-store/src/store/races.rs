@@ -1,0 +1,135 @@
+//! Races: concurrent writes at two sites whose replies cannot both come from one Redis.
+//!
+//! Frames contain changes, not replies. A site therefore remembers what its own replies have claimed, such as
+//! "this member is new". If a received change makes the same claim, and its author had not seen this site's
+//! write, the two have raced. Each site finds only the races of its own writes since its start, so neither a
+//! replay of the WAL nor a frame in causal order reports any. Races never affect the content.
+//!
+//! - `claims.rs`: the claims of this site's replies. `detect.rs`: their comparison with a received frame.
+//! - `tally.rs`: the races that were found. `prefix.rs`: the key prefix under which a race is counted.
+
+mod claims;
+mod detect;
+mod prefix;
+mod tally;
+
+use std::hash::Hash;
+
+use super::Store;
+use claims::{Claim, Claims, Direction, KeyHash};
+use detect::Budget;
+pub(super) use detect::find_races;
+pub use tally::{Race, RaceKind, RaceTally};
+
+/// Maximum number of claims for the members of one command, so that a large one does not displace all others.
+const MAX_MEMBERS: usize = 64;
+
+/// The detector of races.
+pub struct Races {
+    /// The races that were found.
+    pub found: RaceTally,
+    claims: Claims,
+    budget: Budget,
+    /// The client whose command runs.
+    client: u64,
+}
+
+impl Races {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { found: RaceTally::default(), claims: Claims::new(seed), budget: Budget::default(), client: 0 }
+    }
+
+    /// Names the client of the next commands. A client that counts a key's members after its own write may
+    /// depend on the result. One that only counts them, such as a dashboard, causes no race.
+    #[inline]
+    pub const fn set_client(&mut self, client: u64) {
+        self.client = client;
+    }
+
+    /// Takes over the races of a store that this one replaces. Its claims have another incarnation's numbers.
+    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+        self.found = std::mem::take(&mut old.found);
+    }
+}
+
+/// Notes that the latest change has added members or fields which the key did not have.
+#[inline]
+pub(crate) fn note_added<'a>(store: &mut Store, key: &[u8], members: impl IntoIterator<Item = &'a [u8]>) {
+    note_members(store, key, Direction::Added, members);
+}
+
+/// Notes that the latest change has removed members, fields or the elements at some positions.
+#[inline]
+pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIterator<Item: Hash>) {
+    note_members(store, key, Direction::Removed, members);
+}
+
+/// Notes that the latest change has set a bit which was 0.
+pub(crate) fn note_bit_set(store: &mut Store, key: &[u8], at: u32) {
+    note(store, key, Claim::BitSet(at));
+}
+
+/// Notes that the latest change has written a string because the key did not exist.
+pub(crate) fn note_created(store: &mut Store, key: &[u8]) {
+    note(store, key, Claim::Created);
+}
+
+/// Notes that the latest change has replaced a string whose old value is the reply.
+pub(crate) fn note_swapped(store: &mut Store, key: &[u8]) {
+    note(store, key, Claim::Swapped);
+}
+
+/// Notes that the latest change has deleted a key which existed.
+#[inline]
+pub(crate) fn note_deleted(store: &mut Store, key: &[u8]) {
+    note(store, key, Claim::Deleted);
+}
+
+/// Notes that the latest change has pushed to a list whose new length is the reply.
+#[inline]
+pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
+    let Some((key, number)) = begin(store, key) else { return };
+    let Races { claims, client, .. } = &mut store.races;
+    claims.insert(key, Claim::Pushed, number);
+    claims.insert(key, Claim::Resized(Direction::Added, *client), number);
+}
+
+/// Notes that the reply is the number of a key's members. It is a claim if the client has changed that
+/// number.
+pub(crate) fn note_counted(store: &mut Store, key: &[u8]) {
+    let Some((key, _)) = begin(store, key) else { return };
+    let Races { claims, client, .. } = &mut store.races;
+    for direction in [Direction::Added, Direction::Removed] {
+        if let Some(number) = claims.take(key, Claim::Resized(direction, *client), 0) {
+            claims.insert(key, Claim::Counted(direction), number);
+        }
+    }
+}
+
+#[inline]
+fn note(store: &mut Store, key: &[u8], claim: Claim) {
+    if let Some((key, number)) = begin(store, key) {
+        store.races.claims.insert(key, claim, number);
+    }
+}
+
+#[inline]
+fn note_members(store: &mut Store, key: &[u8], direction: Direction, members: impl IntoIterator<Item: Hash>) {
+    let mut members = members.into_iter().take(MAX_MEMBERS).peekable();
+    let Some((key, number)) = members.peek().and_then(|_| begin(store, key)) else { return };
+    let Races { claims, client, .. } = &mut store.races;
+    for member in members {
+        claims.insert(key, claims.of_member(direction, member), number);
+    }
+    claims.insert(key, Claim::Resized(direction, *client), number);
+}
+
+/// Returns the hash of a key and the number of the latest change, or `None` if there is no other site.
+#[inline]
+fn begin(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
+    let has_others = !store.history.settled().is_all();
+    has_others.then(|| (store.races.claims.hash(key), store.last_number()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,112 @@
+//! The claims of this site's latest replies, in a direct-mapped cache.
+//!
+//! A slot has the 64-bit hash of a key and a claim, and the number of the change that made the claim. A new
+//! claim overwrites its slot. Nothing needs to be removed, because a claim is obsolete for every author that
+//! has seen its change. A lost claim can hide a race, and never reports one.
+
+use std::hash::{BuildHasher, Hash};
+
+use foldhash::fast::FixedState;
+
+/// The number of slots. Each takes 16 bytes.
+const SLOTS: usize = 4096;
+
+/// The direction in which a write has changed a collection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Added,
+    Removed,
+}
+
+/// A statement about a key that a reply has made, and that a concurrent write can contradict.
+#[derive(Clone, Copy)]
+pub(super) enum Claim {
+    /// This write was the one that added or removed the member with a hash.
+    Member(Direction, u64),
+    /// The bit at an offset was 0.
+    BitSet(u32),
+    /// The key did not exist.
+    Created,
+    /// The key existed.
+    Deleted,
+    /// The reply was the previous string.
+    Swapped,
+    /// The reply was the length of the list.
+    Pushed,
+    /// A client has changed the number of members. This becomes [`Claim::Counted`] if it counts them.
+    Resized(Direction, u64),
+    /// The reply was the number of members after a write of the same client.
+    Counted(Direction),
+}
+
+/// The hash of a stored name.
+#[derive(Clone, Copy)]
+pub(super) struct KeyHash(u64);
+
+/// The latest claims.
+pub(super) struct Claims {
+    /// The hash of a claim and the number of its change. Allocated for the first claim.
+    slots: Vec<[u64; 2]>,
+    hasher: FixedState,
+}
+
+impl Claims {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { slots: Vec::new(), hasher: FixedState::with_seed(seed) }
+    }
+
+    /// Remembers that the change with a number has made a claim.
+    #[inline]
+    pub(super) fn insert(&mut self, key: KeyHash, claim: Claim, number: u64) {
+        let (slot, hash) = Self::locate(key, claim);
+        if self.slots.len() != SLOTS {
+            self.slots = vec![[0; 2]; SLOTS];
+        }
+        self.slots[slot] = [hash, number];
+    }
+
+    /// Removes a claim that was made after the change `seen`, and returns the number of its change.
+    pub(super) fn take(&mut self, key: KeyHash, claim: Claim, seen: u64) -> Option<u64> {
+        let number = self.find(key, claim, seen)?;
+        let (slot, _) = Self::locate(key, claim);
+        self.slots[slot] = [0; 2];
+        Some(number)
+    }
+
+    /// Returns the number of the change that has made a claim, if it came after the change `seen`.
+    pub(super) fn find(&self, key: KeyHash, claim: Claim, seen: u64) -> Option<u64> {
+        let (slot, hash) = Self::locate(key, claim);
+        let &[found, number] = self.slots.get(slot)?;
+        (found == hash && number > seen).then_some(number)
+    }
+
+    #[inline]
+    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
+        KeyHash(self.hasher.hash_one(key))
+    }
+
+    /// Returns the claim to have added or removed a member.
+    #[inline]
+    pub(super) fn of_member(&self, direction: Direction, member: impl Hash) -> Claim {
+        Claim::Member(direction, self.hasher.hash_one(member))
+    }
+
+    /// Returns the slot and the hash of a claim.
+    #[inline]
+    #[expect(clippy::cast_possible_truncation, reason = "the slot is below `SLOTS`")]
+    fn locate(KeyHash(key): KeyHash, claim: Claim) -> (usize, u64) {
+        let (tag, detail) = match claim {
+            Claim::Member(direction, member) => (direction as u64, member),
+            Claim::Resized(direction, client) => (2 + direction as u64, client),
+            Claim::Counted(direction) => (4 + direction as u64, 0),
+            Claim::BitSet(at) => (6, at.into()),
+            Claim::Created => (7, 0),
+            Claim::Deleted => (8, 0),
+            Claim::Swapped => (9, 0),
+            Claim::Pushed => (10, 0),
+        };
+        // Fibonacci hashing: the high bits of the product depend on all bits of the claim.
+        let hash = (key.rotate_left(32) ^ (detail << 4 | tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        ((hash >> (u64::BITS - SLOTS.ilog2())) as usize, hash)
+    }
+}

@@ -1,0 +1,290 @@
+//! The comparison of a received frame with the writes of this site that its author had not seen.
+//!
+//! `SET` and `INCR` leave no claims, because they must stay fast. The keyspace has the dots of their values.
+
+use std::hash::Hash;
+
+use super::claims::{Claim, Claims, Direction, KeyHash};
+use super::tally::{RaceKind, Sighting};
+use crate::causal::{Dot, Incarnation};
+use crate::database::{RESERVED, key_at};
+use crate::frame::Parsed;
+use crate::keyspace::{Content, Keyspace};
+use crate::store::Store;
+use crate::types::list::ListChange;
+use crate::types::stock::is_stock;
+use crate::types::string::value::clock;
+use crate::types::string::{Digit, Rule};
+use crate::types::zset::ScoreChange;
+use crate::types::{AnyChange, Change, Fields, Members, SortedSet, Target};
+
+/// The number of checks that each lane gains per millisecond, and the number that it can save up.
+const CHECKS_PER_MS: u64 = 8;
+const MAX_CHECKS: u64 = 8192;
+
+/// The cost of counting a race, in checks.
+const COST_OF_RACE: u64 = 7;
+
+/// A class of changes with a budget of its own, so that a busy counter does not hide a race for a lock.
+#[derive(Clone, Copy)]
+enum Lane {
+    Values,
+    Increments,
+    Lists,
+    Members,
+}
+
+/// A token bucket for each [`Lane`]. It limits the CPU time of the detector, whatever the rate of writes.
+pub(super) struct Budget {
+    checks: [u64; 4],
+    /// The time of the latest refill.
+    time: u64,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self { checks: [MAX_CHECKS; 4], time: 0 }
+    }
+}
+
+impl Budget {
+    fn refill(&mut self, now: u64) {
+        let gained = now.saturating_sub(self.time).saturating_mul(CHECKS_PER_MS);
+        self.checks = self.checks.map(|checks| checks.saturating_add(gained).min(MAX_CHECKS));
+        self.time = now;
+    }
+
+    const fn has_room(&self, lane: Lane) -> bool {
+        self.checks[lane as usize] > 0
+    }
+
+    const fn spend(&mut self, lane: Lane, checks: u64) {
+        self.checks[lane as usize] = self.checks[lane as usize].saturating_sub(checks);
+    }
+}
+
+/// Counts the races between a frame and this site's writes. Call it before the frame is applied. `seen` is
+/// what the frame's author had seen, by incarnation.
+pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: &[u64]) {
+    let seen = seen.get(usize::from(store.me)).copied().unwrap_or(0);
+    if seen >= store.last_number() {
+        return;
+    }
+    let (keys, now, me) = (&store.keys, store.now, store.me);
+    let super::Races { found, claims, budget, .. } = &mut store.races;
+    let mut unseen = Unseen { keys, claims, now, me, seen, checks: 0 };
+    let site = frame.header.incarnation.node;
+    let mut checked = 0;
+    let mut settle = |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
+        checked += 1;
+        budget.spend(lane, checks);
+        if let Some((kind, member)) = race {
+            budget.spend(lane, COST_OF_RACE);
+            found.add(&Sighting { kind, key: key_at(key), member, site, time: now });
+        }
+    };
+    budget.refill(now);
+    let mut wanted = frame.header.increments;
+    for (change, lane) in frame.changes.iter().filter_map(|change| Some((change, lane_of(change)?))) {
+        wanted += 1;
+        if budget.has_room(lane) {
+            let race = unseen.race_with(change);
+            settle(budget, lane, 1 + std::mem::take(&mut unseen.checks), change.key(), race);
+        }
+    }
+    let mut increments = frame.increments.clone();
+    while budget.has_room(Lane::Increments)
+        && let Some(increment) = increments.next()
+    {
+        settle(budget, Lane::Increments, 1, increment.key, unseen.increment(&Target::key(increment.key)));
+    }
+    found.skip(wanted - checked);
+}
+
+/// Returns the lane of a change that can race.
+const fn lane_of(change: &Change<'_>) -> Option<Lane> {
+    Some(match change {
+        Change::Write { .. } | Change::Patch { .. } | Change::Bit { .. } => Lane::Values,
+        Change::Increment { .. }
+        | Change::Part { change: AnyChange::SortedSet(ScoreChange::Increment { .. }), .. } => {
+            Lane::Increments
+        }
+        Change::Part { change: AnyChange::List(_), .. } => Lane::Lists,
+        Change::Add { .. }
+        | Change::Remove { .. }
+        | Change::Clear { .. }
+        | Change::Part { change: AnyChange::SortedSet(_), .. } => Lane::Members,
+        _ => return None,
+    })
+}
+
+/// The kind of a race, and the member or field that both sites have written, if there is one.
+type Found<'c> = (RaceKind, Option<&'c [u8]>);
+
+/// The writes of this site that the author of a frame had not seen.
+struct Unseen<'a> {
+    keys: &'a Keyspace,
+    claims: &'a mut Claims,
+    now: u64,
+    me: Incarnation,
+    /// The number of this site's latest change that the author had seen.
+    seen: u64,
+    /// The number of members that were checked.
+    checks: u64,
+}
+
+impl<'a> Unseen<'a> {
+    /// Returns the first race of a received change. A claim counts for one race only.
+    fn race_with<'c>(&mut self, change: &'c Change<'_>) -> Option<Found<'c>> {
+        let name = change.key();
+        if name == RESERVED {
+            return None;
+        }
+        let key = self.claims.hash(name);
+        match change {
+            Change::Write { at, time, value, .. } => match at.field {
+                Some(field) => self.field(name, key, field, value),
+                None => self.string(name, key, *time, Some(value)),
+            },
+            Change::Patch { time, .. } => self.string(name, key, *time, None),
+            Change::Bit { at, digit: Digit::One, .. } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
+            Change::Increment { at, .. } => self.increment(at),
+            Change::Clear { at, .. } => match at.field {
+                Some(field) => self.removal(key, field),
+                None => self.claimed(key, Claim::Deleted, RaceKind::Delete),
+            },
+            Change::Add { members, .. } => {
+                let set = self.content(name).and_then(Content::part::<Members>);
+                let is_new = |member: &[u8]| set.is_none_or(|set| !set.contains(member));
+                members.iter().find_map(|member| self.addition(key, member, || is_new(member)))
+            }
+            Change::Remove { members, .. }
+            | Change::Part { change: AnyChange::SortedSet(ScoreChange::Remove(members)), .. } => {
+                members.iter().find_map(|member| self.removal(key, member))
+            }
+            Change::Part { change: AnyChange::SortedSet(change), .. } => self.score(name, key, change),
+            Change::Part { change: AnyChange::List(change), .. } => self.list(key, change),
+            _ => None,
+        }
+    }
+
+    /// Checks a write of a string at a `time`. A patch has no `value`.
+    fn string(
+        &mut self,
+        name: &[u8],
+        key: KeyHash,
+        time: u64,
+        value: Option<&[u8]>,
+    ) -> Option<Found<'static>> {
+        let object = self.content(name).and_then(Content::object);
+        let own = object.and_then(|object| object.scalar.write_by(|dot| self.has(dot)));
+        // If only one of the writes is a decision of a home, the other one is a plain `SET`.
+        let is_decided = |time: u64| clock(time) != time;
+        if own.is_none_or(|(own, _)| is_decided(own) == is_decided(time))
+            && let Some(race) = self.claimed(key, Claim::Created, RaceKind::Add)
+        {
+            return Some(race);
+        }
+        let is_lost = own.is_some_and(|(_, own)| Some(own) != value);
+        self.claimed(key, Claim::Swapped, RaceKind::Swap).or(is_lost.then_some((RaceKind::Overwrite, None)))
+    }
+
+    fn field<'c>(&mut self, name: &[u8], key: KeyHash, field: &'c [u8], value: &[u8]) -> Option<Found<'c>> {
+        let fields = self.content(name).and_then(Content::part::<Fields>);
+        let scalar = fields.and_then(|fields| fields.scalar(field));
+        self.addition(key, field, || scalar.is_none()).or_else(|| {
+            let (_, own) = scalar.as_ref()?.write_by(|dot| self.has(dot))?;
+            (own != value && !fields.is_some_and(is_stock)).then_some((RaceKind::Overwrite, Some(field)))
+        })
+    }
+
+    fn score<'c>(&mut self, name: &[u8], key: KeyHash, change: &'c ScoreChange<'_>) -> Option<Found<'c>> {
+        let set = self.content(name).and_then(Content::part::<SortedSet>);
+        match change {
+            ScoreChange::Write { rule, scores, .. } => scores.iter().find_map(|(member, score)| {
+                let known = set.and_then(|set| set.score(member));
+                self.addition(key, member, || known.is_none()).or_else(|| {
+                    // `GT` and `LT` merge as on one Redis.
+                    let is_replaced = *rule == Rule::Set && known?.total_cmp(score).is_ne();
+                    let is_lost = is_replaced && set?.scalar(member)?.write_by(|dot| self.has(dot)).is_some();
+                    is_lost.then_some((RaceKind::Overwrite, Some(member)))
+                })
+            }),
+            ScoreChange::Increment { member, .. } => {
+                let own = set?.increments_of(member, self.me)?;
+                self.has(own.last).then_some((RaceKind::Increment, Some(member)))
+            }
+            _ => None,
+        }
+    }
+
+    fn list(&mut self, key: KeyHash, change: &ListChange<'_>) -> Option<Found<'static>> {
+        match change {
+            ListChange::Push { .. } => {
+                let push = self.claimed(key, Claim::Pushed, RaceKind::Push);
+                self.claimed(key, Claim::Counted(Direction::Added), RaceKind::Count).or(push)
+            }
+            ListChange::Cut(ranges) => {
+                let kind = ranges.iter().find_map(|(position, _)| self.removed(key, position))?;
+                Some((kind, None))
+            }
+            ListChange::Put { .. } => None,
+        }
+    }
+
+    fn increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
+        let content = self.content(at.key)?;
+        let own = content.own_increments(at, self.me)?;
+        // The fields of a stock are its bookkeeping, and no reply shows them.
+        let is_race = self.has(own.last) && !content.part::<Fields>().is_some_and(is_stock);
+        is_race.then_some((RaceKind::Increment, at.field.map(|field| &field[..])))
+    }
+
+    /// Checks the addition of a member or field. `is_new` tells whether this site lacks it.
+    fn addition<'c>(
+        &mut self,
+        key: KeyHash,
+        member: &'c [u8],
+        is_new: impl Fn() -> bool,
+    ) -> Option<Found<'c>> {
+        self.checks += 1;
+        if let Some(added) = self.claims.take(key, self.claims.of_member(Direction::Added, member), self.seen)
+        {
+            // If this site had just removed the member, it was still there for the author.
+            let removals = [self.claims.of_member(Direction::Removed, member), Claim::Deleted];
+            let is_earlier = |claim| self.claims.find(key, claim, self.seen).is_some_and(|at| at < added);
+            return (!removals.into_iter().any(is_earlier)).then_some((RaceKind::Add, Some(member)));
+        }
+        let counted = Claim::Counted(Direction::Added);
+        self.claims.find(key, counted, self.seen).filter(|_| is_new())?;
+        self.claimed(key, counted, RaceKind::Count)
+    }
+
+    /// Checks the removal of a member or field.
+    fn removal<'c>(&mut self, key: KeyHash, member: &'c [u8]) -> Option<Found<'c>> {
+        self.removed(key, member).map(|kind| (kind, (kind == RaceKind::Remove).then_some(member)))
+    }
+
+    /// Checks the removal of a member, a field, or the element at a position.
+    fn removed(&mut self, key: KeyHash, member: impl Hash) -> Option<RaceKind> {
+        self.checks += 1;
+        let same = self.claimed(key, self.claims.of_member(Direction::Removed, member), RaceKind::Remove);
+        let (kind, _) =
+            same.or_else(|| self.claimed(key, Claim::Counted(Direction::Removed), RaceKind::Count))?;
+        Some(kind)
+    }
+
+    /// Returns a race of a kind if an unseen write has made a claim.
+    fn claimed(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
+        self.claims.take(key, claim, self.seen).map(|_| (kind, None))
+    }
+
+    fn content(&self, name: &[u8]) -> Option<Content<'a>> {
+        self.keys.get(name, self.now)
+    }
+
+    /// Returns true if a change is one of the unseen writes.
+    const fn has(&self, dot: Dot) -> bool {
+        dot.incarnation() == self.me && dot.number() > self.seen
+    }
+}

@@ -1,0 +1,170 @@
+//! The races that a site has found, by kind and key prefix, in bounded memory.
+
+use std::fmt;
+use std::str::FromStr;
+
+use quipu_crdt::NodeName;
+
+use super::prefix::guess_prefix;
+
+/// The number of prefixes of each kind that stay listed until a reset. Metrics use them as labels.
+const PERMANENT: usize = 16;
+
+/// The maximum number of prefixes of each kind. A new one replaces the least recent that is not permanent.
+const PREFIXES: usize = 48;
+
+/// The maximum length of an example's key and of its member, in bytes.
+const EXAMPLE: usize = 128;
+
+/// The way in which the replies of two concurrent writes contradict each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RaceKind {
+    /// Each site added or removed a part, and then counted the parts without the other's.
+    Count,
+    /// Both sites added the same member, field, bit or key, and replied that it was new.
+    Add,
+    /// Both sites removed the same member, field or element, and replied that it was there.
+    Remove,
+    /// Both sites replaced a string, and neither replied with the other's value.
+    Swap,
+    /// Both sites deleted a key, and replied that it was there.
+    Delete,
+    /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
+    Increment,
+    /// Both sites pushed to a list, and replied with a length that lacks the other's elements.
+    Push,
+    /// The sites wrote different values, and one is lost although the other's author had not seen it.
+    Overwrite,
+}
+
+impl RaceKind {
+    /// All kinds, beginning with those that are most likely to do harm.
+    pub const ALL: [Self; 8] = [
+        Self::Count,
+        Self::Add,
+        Self::Remove,
+        Self::Swap,
+        Self::Delete,
+        Self::Increment,
+        Self::Push,
+        Self::Overwrite,
+    ];
+
+    /// Returns the name in replies and metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Count => "count",
+            Self::Add => "add",
+            Self::Remove => "remove",
+            Self::Swap => "swap",
+            Self::Delete => "delete",
+            Self::Increment => "increment",
+            Self::Push => "push",
+            Self::Overwrite => "overwrite",
+        }
+    }
+
+    /// Returns true if most applications ignore the replies that contradict each other.
+    pub const fn is_usually_harmless(self) -> bool {
+        matches!(self, Self::Delete | Self::Increment | Self::Push | Self::Overwrite)
+    }
+}
+
+impl fmt::Display for RaceKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for RaceKind {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name).ok_or("unknown kind of race")
+    }
+}
+
+/// The races of one kind on the keys with one prefix, with the latest as an example.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Race {
+    /// The kind.
+    pub kind: RaceKind,
+    /// The beginning of the keys, without ids. It has no control characters, and can be empty.
+    pub prefix: String,
+    /// The number of received writes that have raced with a write of this site.
+    pub count: u64,
+    /// True if the entry stays until a reset.
+    pub is_permanent: bool,
+    /// The example's key, shortened to 128 bytes.
+    pub key: Vec<u8>,
+    /// The member or field that both sites wrote, shortened to 128 bytes. Empty if there is none.
+    pub member: Vec<u8>,
+    /// The other site of the example.
+    pub site: NodeName,
+    /// The time at which the example was found, in milliseconds since 1970.
+    pub time: u64,
+}
+
+/// One race.
+pub(super) struct Sighting<'a> {
+    pub(super) kind: RaceKind,
+    pub(super) key: &'a [u8],
+    pub(super) member: Option<&'a [u8]>,
+    pub(super) site: NodeName,
+    pub(super) time: u64,
+}
+
+/// The races since the start or the latest reset.
+#[derive(Default)]
+pub struct RaceTally {
+    /// The prefixes of each kind. Kinds do not share a list, so harmless races displace no others.
+    lists: [Vec<Race>; RaceKind::ALL.len()],
+    totals: [u64; RaceKind::ALL.len()],
+    unchecked: u64,
+}
+
+impl RaceTally {
+    /// Forgets all races.
+    pub fn reset(&mut self) {
+        *self = Self::default();
+    }
+
+    pub(super) fn add(&mut self, &Sighting { kind, key, member, site, time }: &Sighting<'_>) {
+        self.totals[kind as usize] += 1;
+        let list = &mut self.lists[kind as usize];
+        let prefix = guess_prefix(key);
+        let at = list.iter().position(|race| race.prefix == prefix).unwrap_or_else(|| {
+            if list.len() == PREFIXES {
+                list.remove((PERMANENT..PREFIXES).min_by_key(|at| list[*at].time).unwrap_or(PERMANENT));
+            }
+            let (prefix, is_permanent) = (prefix.to_owned(), list.len() < PERMANENT);
+            list.push(Race { kind, prefix, count: 0, is_permanent, key: vec![], member: vec![], site, time });
+            list.len() - 1
+        });
+        let race = &mut list[at];
+        (race.count, race.site, race.time) = (race.count + 1, site, time);
+        for (example, bytes) in [(&mut race.key, key), (&mut race.member, member.unwrap_or_default())] {
+            bytes[..bytes.len().min(EXAMPLE)].clone_into(example);
+        }
+    }
+
+    /// Counts received changes that were not checked.
+    pub(super) const fn skip(&mut self, changes: u64) {
+        self.unchecked += changes;
+    }
+
+    /// Returns the listed prefixes, in the order of [`RaceKind::ALL`].
+    pub fn iter(&self) -> impl Iterator<Item = &Race> {
+        self.lists.iter().flatten()
+    }
+
+    /// Returns the number of races of a kind, including those whose prefix is no longer listed.
+    pub const fn total(&self, kind: RaceKind) -> u64 {
+        self.totals[kind as usize]
+    }
+
+    /// Returns the number of concurrent changes that were not checked, because too many arrived.
+    pub const fn unchecked(&self) -> u64 {
+        self.unchecked
+    }
+}

@@ -1,0 +1,222 @@
+//! Which pairs of concurrent commands are races, and that nothing else is.
+
+use super::RaceKind::{self, Add, Count, Delete, Increment, Overwrite, Push, Remove, Swap};
+use crate::Store;
+use crate::testing::{apply, frames_of, pair, pass, restored, say, say_all, store};
+
+/// The commands that both sites know, the concurrent commands of each site, and the race that both find.
+const RACES: &[(&str, &str, &str, RaceKind)] = &[
+    ("", "SADD k a", "SADD k b a", Add),
+    ("SADD k a; SREM k a", "SADD k a", "SADD k a", Add),
+    ("", "ZADD k 1 a", "ZADD k NX 2 a", Add),
+    ("", "HSET k a 1", "HSET k a 1", Add),
+    ("", "HSETNX k a 1", "HSETNX k a 2", Add),
+    ("", "SET k 1 NX", "SETNX k 1", Add),
+    ("", "SETBIT k 9 1", "SETBIT k 9 1", Add),
+    ("SADD k a b", "SREM k a", "SMOVE k other a", Remove),
+    ("ZADD k 1 a", "ZREM k a", "ZPOPMIN k", Remove),
+    ("HSET k a 1", "HDEL k a", "HDEL k a", Remove),
+    ("RPUSH k a b", "LREM k 1 a", "LPOP k", Remove),
+    ("SET k 1", "DEL k", "GETDEL k", Delete),
+    ("SET k 0", "GETSET k 1", "SET k 1 GET", Swap),
+    ("", "INCR k", "INCRBY k 5", Increment),
+    ("SET k 1 EX 100", "INCR k", "INCRBYFLOAT k .5", Increment),
+    ("", "HINCRBY k a 1", "HINCRBY k a 1", Increment),
+    ("", "ZINCRBY k 1 a", "ZINCRBY k 1 a", Increment),
+    ("", "RPUSH k a", "LPUSH k b", Push),
+    ("SET k 0", "SET k 1", "SET k 2 EX 100", Overwrite),
+    ("SET k 0", "APPEND k 1", "APPEND k 2", Overwrite),
+    ("HSET k a 0", "HSET k a 1", "HSET k a 2", Overwrite),
+    ("ZADD k 0 a", "ZADD k 1 a", "ZADD k 2 a", Overwrite),
+    ("", "ZADD k 1 a; ZCOUNT k -inf +inf", "ZADD k 2 b; ZCARD k", Count),
+    ("", "RPUSH k a; EXPIRE k 100; LLEN k", "RPUSH k b; LLEN k", Count),
+    ("", "SADD k a; SCARD k", "SADD k b; SCARD k", Count),
+    ("", "HSET k a 1; HLEN k", "HSET k b 1; HLEN k", Count),
+    ("SADD k a b", "SREM k a; SCARD k", "SREM k b; SCARD k", Count),
+];
+
+/// Concurrent commands whose replies one Redis could have given.
+const NO_RACES: &[(&str, &str, &str)] = &[
+    ("", "SADD k a", "SADD k b"),
+    ("", "SADD k a", "SADD other a"),
+    ("SADD k a", "SADD k a", "SADD k a"),
+    ("SADD k a", "SREM k a; SADD k a", "SADD k a"),
+    ("SADD k a", "DEL k; SADD k a", "SADD k a"),
+    ("SADD k a b", "SREM k a", "SREM k b"),
+    ("", "SCARD k; SADD k a", "SADD k b"),
+    ("ZADD k 1 b", "ZADD k 1 a; ZCARD k", "ZADD k 2 b"),
+    ("ZADD k 0 a", "ZADD k GT 1 a", "ZADD k GT 2 a"),
+    ("ZADD k 0 a", "ZREMRANGEBYSCORE k 0 1", "ZREMRANGEBYSCORE k 0 1"),
+    ("", "HSET k a 1", "HSET k b 2"),
+    ("", "HINCRBY k a 1", "HINCRBY k b 1"),
+    ("", "SET k 1", "SET k 1"),
+    ("", "DEL k; INCR a", "DEL k; INCR b"),
+    ("INCR k", "INCR other", "INCR k"),
+    ("SET k 0", "SET other 1", "SET k 2"),
+    ("RPUSH k a", "LPOP k", "RPUSH k b"),
+    ("RPUSH k a b", "LTRIM k 1 1", "LTRIM k 1 1"),
+    ("RPUSH k a b", "LREM k 1 a", "LREM k 1 b"),
+];
+
+/// Runs commands at two sites before each hears from the other.
+fn race(before: &str, one: &str, other: &str) -> [Store; 2] {
+    let [mut paris, mut tokyo] = pair();
+    say_all(&mut paris, before);
+    pass(&mut paris, &mut tokyo);
+    say_all(&mut paris, one);
+    say_all(&mut tokyo, other);
+    exchange(&mut paris, &mut tokyo);
+    [paris, tokyo]
+}
+
+fn exchange(one: &mut Store, other: &mut Store) {
+    let frames = frames_of(other);
+    pass(one, other);
+    apply(one, &frames);
+}
+
+fn found(store: &Store) -> Vec<(RaceKind, &str, u64)> {
+    store.races.found.iter().map(|race| (race.kind, race.prefix.as_str(), race.count)).collect()
+}
+
+#[test]
+fn both_sites_find_contradicting_replies() {
+    for &(before, one, other, kind) in RACES {
+        for site in race(before, one, other) {
+            assert_eq!(found(&site), [(kind, "k", 1)], "{one} and {other}");
+        }
+    }
+}
+
+#[test]
+fn concurrent_commands_with_consistent_replies_are_no_race() {
+    for &(before, one, other) in NO_RACES {
+        for site in race(before, one, other) {
+            assert_eq!(found(&site), [], "{one} and {other}");
+        }
+    }
+}
+
+#[test]
+fn a_race_has_its_latest_example() {
+    let [paris, _] = race("", "SADD job:1 a; SADD job:2 b", "SADD job:1 a; SADD job:2 b");
+    let race = paris.races.found.iter().next().unwrap();
+    assert_eq!((race.count, &race.key[..], &race.member[..]), (2, &b"job:2"[..], &b"b"[..]));
+    assert_eq!((race.prefix.as_str(), race.site.as_str()), ("job:", "tokyo"));
+}
+
+#[test]
+fn a_count_by_another_client_is_no_claim() {
+    let [mut paris, mut tokyo] = pair();
+    for site in [&mut paris, &mut tokyo] {
+        site.races.set_client(1);
+        say(site, "RPUSH k a");
+        site.races.set_client(2);
+        say(site, "LLEN k");
+    }
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!(found(&paris), [(Push, "k", 1)]);
+}
+
+#[test]
+fn a_plain_write_beside_a_decision_of_the_home_is_no_second_lock() {
+    let [mut paris, mut tokyo] = pair();
+    paris.set_home(b"", "paris", false);
+    pass(&mut paris, &mut tokyo);
+    say(&mut paris, "SET k 1 NX");
+    say(&mut tokyo, "SET k 2");
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!(found(&paris), [(Overwrite, "k", 1)]);
+}
+
+/// All sites take turns on the same keys, and are always concurrent on keys of their own.
+#[test]
+fn writes_in_causal_order_are_never_a_race() {
+    let commands: Vec<&str> = RACES.iter().flat_map(|race| [race.1, race.2, "DEL k"]).collect();
+    for seed in 0..10 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut sites = ["paris", "tokyo", "oslo"].map(|name| store(name, seed));
+        for _ in 0..200 {
+            say_all(&mut sites[rng.usize(..3)], commands[rng.usize(..commands.len())]);
+            let frames = sites.each_mut().map(|site| {
+                let own = commands[rng.usize(..commands.len())].replace("other", "k");
+                say_all(site, &own.replace(" k", &format!(" {}", site.id().node)));
+                frames_of(site)
+            });
+            for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+                apply(&mut sites[to], &frames[from]);
+            }
+        }
+        for site in &sites {
+            assert_eq!((found(site), site.races.found.unchecked()), (vec![], 0), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_restarted_site_finds_no_races_in_its_log() {
+    for &(before, one, other, _) in RACES {
+        let [mut paris, mut tokyo] = pair();
+        say_all(&mut paris, before);
+        let mut log = frames_of(&mut paris);
+        apply(&mut tokyo, &log);
+        say_all(&mut paris, one);
+        say_all(&mut tokyo, other);
+        log.extend([frames_of(&mut paris), frames_of(&mut tokyo)].concat());
+        let mut restarted = store("paris", 2);
+        apply(&mut restarted, &log);
+        assert_eq!(found(&restarted), [], "{one} and {other}");
+    }
+}
+
+#[test]
+fn races_outlast_a_snapshot_and_a_flush_counts_none_again() {
+    let [mut paris, mut tokyo] = pair();
+    let mut oslo = store("oslo", 1);
+    say(&mut paris, "INCR k");
+    say(&mut tokyo, "INCR k");
+    exchange(&mut paris, &mut tokyo);
+    say(&mut oslo, "FLUSHALL");
+    pass(&mut oslo, &mut paris);
+    let mut new = restored(&tokyo, "paris", 2);
+    new.take_place_of(&mut paris);
+    assert_eq!(found(&new), [(Increment, "k", 1)]);
+}
+
+#[test]
+fn busy_counters_are_sampled_and_hide_no_other_race() {
+    let [mut paris, mut tokyo] = pair();
+    for site in [&mut paris, &mut tokyo] {
+        (0..2000).for_each(|key| _ = say(site, &format!("INCR likes:{key}")));
+        site.seal();
+        say(site, "ZADD lock 1 a");
+    }
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!(found(&paris), [(Add, "lock", 1), (Increment, "likes:", 1024)]);
+    assert_eq!(paris.races.found.unchecked(), 2000 - 1024);
+    for site in [&mut paris, &mut tokyo] {
+        site.set_time(1);
+        say(site, "INCR likes:0");
+    }
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!(paris.races.found.total(Increment), 1025);
+}
+
+#[test]
+fn the_first_and_the_latest_prefixes_stay_listed() {
+    let [mut paris, mut tokyo] = pair();
+    let name =
+        |number: u8| [b'g' + number / 16, b'g' + number % 16].map(char::from).iter().collect::<String>();
+    for number in 0..100 {
+        for site in [&mut paris, &mut tokyo] {
+            site.set_time(number.into());
+            say(site, &format!("INCR {}:{}", name(number), "7".repeat(1000)));
+        }
+        exchange(&mut paris, &mut tokyo);
+    }
+    let listed =
+        paris.races.found.iter().map(|race| (race.prefix.clone(), race.is_permanent, race.key.len()));
+    let expected = (0..16).chain(68..100).map(|number| (name(number) + ":", number < 16, 128));
+    assert_eq!(listed.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+    assert_eq!(paris.races.found.total(Increment), 100);
+}
