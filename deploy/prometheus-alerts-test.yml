@@ -164,3 +164,18 @@ tests:
             exp_annotations:
               summary: paris disconnects clients that take too much memory
               description: The server's log names them. See client-output-buffer-limit and maxmemory-clients.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_races_total{instance="paris", kind="add", prefix="cron:"}', values: "_x15 1x30" }
+      - { series: 'quipu_races_total{instance="paris", kind="add", prefix="(other)"}', values: "0x45" }
+      - { series: 'quipu_races_total{instance="paris", kind="increment", prefix="likes:"}', values: "0+9x45" }
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: QuipuRaces
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, kind: add, prefix: "cron:" }
+            exp_annotations:
+              summary: "paris has races of the kind add on the key prefix cron:"
+              description: Concurrent writes at two sites got replies that one Redis would not give, so a job may have run twice or never. Run quipu doctor.
+      - eval_time: 40m
+        alertname: QuipuRaces

@@ -77,6 +77,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} finds the clock of {{ $labels.site }} wrong"
           description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
+      - alert: QuipuRaces
+        # The series of a prefix begins with its first race, which increase() does not see.
+        expr: >-
+          increase(quipu_races_total{kind=~"count|add|remove|swap"}[10m]) > 0
+          or (quipu_races_total{kind=~"count|add|remove|swap"} > 0 unless quipu_races_total offset 10m)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has races of the kind {{ $labels.kind }} on the key prefix {{ $labels.prefix }}"
+          description: Concurrent writes at two sites got replies that one Redis would not give, so a job may have run twice or never. Run quipu doctor.
       - alert: QuipuManyStarts
         expr: quipu_starts > 5000
         labels: { severity: warning }

@@ -119,7 +119,7 @@ use logging::Logger;
 pub use net::resp::split_args;
 pub use net::tls::{connect, unreadable};
 pub use quipu_site::data_dir::{Lost, Repaired};
-pub use quipu_store::{FORMAT, Mode, Policy, Preset, fits, prefix_of, presets};
+pub use quipu_store::{FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
 use server::Server;
 pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};

@@ -138,6 +138,11 @@ impl Users {
         self.get(DEFAULT).is_some_and(User::is_open)
     }
 
+    /// Returns the number of users that can log in without a password.
+    pub(crate) fn count_open(&self) -> usize {
+        self.by_name.values().filter(|user| user.is_open()).count()
+    }
+
     pub(crate) fn accept(&self, name: &[u8], password: &[u8]) -> bool {
         let user = std::str::from_utf8(name).ok().and_then(|name| self.get(name));
         user.is_some_and(|user| user.accepts(password))

@@ -1,13 +1,15 @@
 //! Information about the server: `INFO` and `HELLO`.
 
 use std::fmt::{Display, Write as _};
+use std::net::IpAddr;
 
 use quipu_crdt::NodeName;
 use quipu_site::TopicKind;
 use quipu_site::Wal;
-use quipu_store::{DATABASES, Output};
+use quipu_store::{DATABASES, Output, RaceKind};
 
 use super::memory::MemoryUsage;
+use super::races;
 use crate::clock::steady;
 use crate::config::holding::listed;
 use crate::link::state::Link;
@@ -61,6 +63,7 @@ const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
 const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
     ("Commandstats", |server, info| _ = server.command_stats.write_calls(&mut info.0)),
     ("Latencystats", |server, info| _ = server.command_stats.write_latencies(&mut info.0)),
+    ("Safety", safety),
 ];
 
 /// Returns the text of `INFO` with the named sections, or with the default ones.
@@ -200,6 +203,8 @@ fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info)
     info.add("pubsub_patterns", global.broker.channels().count(TopicKind::Pattern));
     info.add("pubsubshard_channels", global.broker.channels().count(TopicKind::ShardChannel));
     info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
+    info.add("total_races", RaceKind::ALL.into_iter().map(|kind| races::total(shards, kind)).sum::<u64>());
+    info.add("races_unchecked_changes", races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
 }
 
@@ -278,6 +283,25 @@ fn queues(server: &Server, info: &mut Info) {
     queues.enumerate().for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
 }
 
+/// Writes the settings that protect the data, without any secret.
+fn safety(server: &Server, info: &mut Info) {
+    let config = &server.global.config;
+    // A server that listens on loopback and announces another address is behind a proxy or a tunnel.
+    let is_forwarded = config.announce.as_deref().is_some_and(|address| !is_loopback(address));
+    info.add_flag("public_address", !config.is_local() || is_forwarded);
+    info.add_flag("public_http", !config.http.is_local());
+    info.add("users_without_password", server.acl.users().count_open());
+    info.add_flag("cluster_secret", config.secret.as_ref().is_some_and(|secret| !secret.is_empty()));
+    info.add_flag("tls_certificate", config.tls.cert_file.is_some());
+    info.add("fsync", config.fsync);
+}
+
+/// Returns true if `HOST:PORT` names this machine.
+fn is_loopback(address: &str) -> bool {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
 /// Writes the CPU time of the process, and that of the thread that executes commands.
 fn cpu(_: &Server, info: &mut Info) {
     for (suffix, of) in [("", "self"), ("_main_thread", "thread-self")] {
@@ -311,4 +335,13 @@ const fn mode(server: &Server) -> &'static str {
 
 const fn link_status(is_up: bool) -> &'static str {
     if is_up { "up" } else { "down" }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_addresses_of_this_machine_are_loopback() {
+        assert!(["127.0.0.1:1", "[::1]:1", "localhost:1"].into_iter().all(super::is_loopback));
+        assert!(!["192.0.2.7:1", "[2001:db8::7]:1", "paris.example:1"].into_iter().any(super::is_loopback));
+    }
 }

@@ -1,4 +1,5 @@
-//! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`) and memory (`memory.rs`).
+//! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`), memory (`memory.rs`) and races
+//! (`races.rs`).
 //!
 //! This file combines the health of all shards.
 //!
@@ -8,6 +9,7 @@
 pub(crate) mod info;
 pub(crate) mod memory;
 pub(crate) mod prometheus;
+pub(crate) mod races;
 
 use std::collections::BTreeMap;
 

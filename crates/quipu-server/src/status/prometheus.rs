@@ -4,9 +4,9 @@ use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
 use quipu_site::{Peer, Wal};
-use quipu_store::Policy;
+use quipu_store::{Policy, RaceKind};
 
-use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, shared_log_state};
+use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::process::cpu_time;
 use crate::registry::Client;
@@ -42,6 +42,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     calls(&server.command_stats, &mut page);
     replication(server, &mut page);
     clocks(&server.shards, &mut page);
+    race_counts(&server.shards, &mut page);
     page.text
 }
 
@@ -183,6 +184,23 @@ fn clocks(shards: &Shards, page: &mut Page) {
     for (site, is_wrong) in peer_clocks(shards) {
         page.labelled("site", site.as_str(), u8::from(!is_wrong));
     }
+}
+
+/// Writes the races by kind and prefix. The prefix `(other)` stands for those without a label of their own.
+fn race_counts(shards: &Shards, page: &mut Page) {
+    page.metric(
+        "quipu_races_total",
+        "Received writes whose replies contradict those of concurrent local writes",
+    );
+    for kind in RaceKind::ALL {
+        let (mut counts, others) = races::counters(shards, kind);
+        *counts.entry("(other)").or_default() += others;
+        for (prefix, count) in counts {
+            page.sample(&format!("{{kind=\"{kind}\",prefix=\"{}\"}}", escaped(prefix)), count);
+        }
+    }
+    page.metric("quipu_races_unchecked_total", "Concurrent changes that were not checked for races")
+        .value(races::unchecked(shards));
 }
 
 /// Returns the other sites, whether each is linked, and its lag in bytes. The worst range counts.

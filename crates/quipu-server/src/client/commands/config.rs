@@ -67,6 +67,7 @@ pub(crate) fn set_all(server: &mut Server, settings: &[(String, String)]) -> Res
 pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     server.global.counters = Counters::default();
     server.command_stats.reset();
+    super::races::reset(server);
     server.global.clients.reset_counts();
     server.store_mut(range)?.forget_lookups();
     OK

@@ -15,6 +15,7 @@ mod memory;
 mod migration;
 mod observe;
 mod pubsub;
+mod races;
 mod replay;
 mod response;
 mod script;

@@ -18,7 +18,7 @@ use quipu_store::{
 
 use super::{
     Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory, migration,
-    observe, pubsub, replay, script, sites, tracking, transaction,
+    observe, pubsub, races, replay, script, sites, tracking, transaction,
 };
 use crate::acl::Catalog;
 use crate::client::fan_out::Routed;
@@ -301,6 +301,7 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.token", 1, ANY_STATE).routing(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), InRange(sites::token)),
     (Spec::new("quipu.read-after", 3, ANY_STATE).routing(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), InRange(sites::read_after)),
     (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), InRange(sites::members)),
+    (Spec::new("quipu.races", -1, OPERATOR | ANY_STATE).doc("[RESET]", "Lists races between sites"), OnServer(races::races)),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), InRange(replay::replay)),
     (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(ChannelArgs::First).also_in(&["fast"])

@@ -186,6 +186,7 @@ impl Session {
         if !command.writes {
             command.count_lookups(&mut shard.site.store, database, &args[1..]);
         }
+        shard.site.store.races.set_client(self.client.id);
         shard.site.store.keys.set_no_touch(self.client.profile.is_no_touch.get());
         shard.run(global, database, command, args, &mut self.out);
         shard.site.store.keys.set_no_touch(false);

@@ -1,0 +1,47 @@
+//! The races of all shards of a server.
+
+use std::collections::BTreeMap;
+
+use quipu_store::{Race, RaceKind};
+
+use crate::server::Shards;
+
+/// Returns one entry for each kind and prefix, with the latest example of any shard.
+pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
+    let mut all: BTreeMap<(RaceKind, &str), Race> = BTreeMap::new();
+    for race in races(shards) {
+        let entry = all.entry((race.kind, &race.prefix)).or_insert_with(|| Race { count: 0, ..race.clone() });
+        let count = entry.count + race.count;
+        if race.time > entry.time {
+            entry.clone_from(race);
+        }
+        entry.count = count;
+    }
+    all.into_values().collect()
+}
+
+/// Returns the counts of a kind for the prefixes that stay listed, and the count for all others.
+///
+/// Unlike the other entries, these never decrease and their number is limited, so they can be metrics.
+pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>, u64) {
+    let mut counts = BTreeMap::new();
+    for race in races(shards).filter(|race| race.kind == kind && race.is_permanent) {
+        *counts.entry(race.prefix.as_str()).or_default() += race.count;
+    }
+    let others = total(shards, kind) - counts.values().sum::<u64>();
+    (counts, others)
+}
+
+/// Returns the number of races of a kind.
+pub(super) fn total(shards: &Shards, kind: RaceKind) -> u64 {
+    shards.sum(|shard| shard.site.store.races.found.total(kind))
+}
+
+/// Returns the number of concurrent changes that were not checked for races.
+pub(super) fn unchecked(shards: &Shards) -> u64 {
+    shards.sum(|shard| shard.site.store.races.found.unchecked())
+}
+
+fn races(shards: &Shards) -> impl Iterator<Item = &Race> {
+    shards.iter().flat_map(|shard| shard.site.store.races.found.iter())
+}
