@@ -6,6 +6,7 @@ mod challenge;
 mod compare;
 mod connection;
 mod demo;
+mod doctor;
 mod explore;
 mod import;
 mod learn;
@@ -48,6 +49,7 @@ pub struct Cli {
 pub enum Command {
     Serve(Box<serve::ServeCommand>),
     Members(sites::MembersCommand),
+    Doctor(doctor::DoctorCommand),
     Forget(sites::ForgetCommand),
     Home(sites::HomeCommand),
     Move(sites::MoveCommand),
@@ -73,6 +75,7 @@ impl Cli {
         let code = match self.command {
             Command::Serve(command) => return command.run(),
             Command::Members(command) => return command.run(),
+            Command::Doctor(command) => return command.run(),
             Command::Forget(command) => return command.run(),
             Command::Home(command) => return command.run(),
             Command::Move(command) => return command.run(),

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Learn", &["learn", "challenge", "demo", "compare"]),
     ("Test distributed systems", &["test", "explore", "replay", "analyze", "search", "rates", "node"]),
     ("Run the server", &["serve", "import", "backup", "repair"]),
-    ("Operate a cluster", &["members", "forget", "home", "move"]),
+    ("Operate a cluster", &["members", "doctor", "forget", "home", "move"]),
 ];
 
 pub(super) const EXAMPLES: &str = "\

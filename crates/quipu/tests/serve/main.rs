@@ -14,6 +14,7 @@ mod clocks;
 mod commands;
 mod crashes;
 mod disk_errors;
+mod doctor;
 mod eviction;
 mod exactly_once;
 mod following;

@@ -1,0 +1,169 @@
+//! Findings about the state of a cluster: its links, homes, clocks, disks and memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::report::Severity::{Note, Unknown, Warning};
+use super::report::{Finding, size};
+use super::survey::{SiteStatus, Survey};
+
+/// The replication lag from which a linked site counts as behind, in bytes.
+const MAX_LAG: u64 = 10_000_000;
+
+/// The difference of two clocks that is reported, in milliseconds. Sites themselves tolerate ten seconds.
+const MAX_SKEW: u64 = 1000;
+
+pub(super) fn check(survey: &Survey) -> Vec<Finding> {
+    let mut findings = gaps(survey);
+    findings.extend(homes(survey));
+    findings.extend(missing_links(survey));
+    findings.extend(skew(survey));
+    for site in &survey.sites {
+        findings.extend(lags(site));
+        findings.extend(
+            [clock(site), disk(site), shared_log(site), memory(site), loading(site)].into_iter().flatten(),
+        );
+    }
+    let kept_for =
+        survey.sites.iter().map(|site| site.text("format_kept_for")).find(|names| !names.is_empty());
+    findings.extend(kept_for.map(|names| {
+        let detail =
+            "These sites run an older Quipu, or are not linked. Newer features are unavailable meanwhile.";
+        Finding::new(Note, "format", format!("the cluster keeps an older format for {names}"), detail)
+    }));
+    findings
+}
+
+/// Reports the sites that have not answered, or not all questions.
+fn gaps(survey: &Survey) -> Vec<Finding> {
+    let silent = survey.silent.iter().map(|site| {
+        let detail =
+            format!("{}. If it runs, check it with --server and an address that reaches it.", site.problem);
+        Finding::new(Unknown, "unchecked", format!("{} was not checked", site.name), &detail)
+    });
+    let refusing = survey.sites.iter().filter(|site| !site.refusals.is_empty()).map(|site| {
+        Finding::new(
+            Unknown,
+            "unchecked",
+            format!("{} was checked in part", site.name()),
+            &site.refusals.join("; "),
+        )
+    });
+    silent.chain(refusing).collect()
+}
+
+/// Reports each problem of a home once, with the sites that see it.
+fn homes(survey: &Survey) -> Vec<Finding> {
+    let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for site in &survey.sites {
+        for problem in site.text("home_problem").split("; ").filter(|problem| !problem.is_empty()) {
+            problems.entry(problem).or_default().push(site.name());
+        }
+    }
+    let finding = |(problem, sites): (&str, Vec<&str>)| {
+        Finding::new(Warning, "home", problem.to_owned(), &format!("Reported by {}.", sites.join(", ")))
+    };
+    problems.into_iter().map(finding).collect()
+}
+
+/// Reports each member to which some site has no link.
+fn missing_links(survey: &Survey) -> Vec<Finding> {
+    let mut missing: BTreeMap<&str, (BTreeSet<&str>, u64)> = BTreeMap::new();
+    // A read replica needs no links.
+    for site in survey.sites.iter().filter(|site| !site.is_set("slave_read_only")) {
+        for link in site.links().filter(|link| !link.is_up) {
+            let (sites, lag) = missing.entry(link.to).or_default();
+            sites.insert(site.name());
+            *lag = link.lag_bytes.max(*lag);
+        }
+    }
+    let finding = |(member, (sites, lag)): (&str, (BTreeSet<&str>, u64))| {
+        let summary = format!("{member} has no link to {}", Vec::from_iter(sites).join(", "));
+        let detail = format!(
+            "It lacks up to {} of their writes, which they keep until it returns. Their logs have the \
+             reason. If it will not return, remove it with `quipu forget`.",
+            size(lag)
+        );
+        Finding::new(Warning, "link", summary, &detail)
+    };
+    missing.into_iter().map(finding).collect()
+}
+
+fn lags(site: &SiteStatus) -> impl Iterator<Item = Finding> {
+    site.links().filter(|link| link.is_up && link.lag_bytes > MAX_LAG).map(|link| {
+        let summary = format!("{} is {} behind {}", link.to, size(link.lag_bytes), site.name());
+        let detail = "Its reads are stale, and races are more likely. If the lag stays, the network or its \
+                      disk cannot keep up with the writes.";
+        Finding::new(Warning, "lag", summary, detail)
+    })
+}
+
+/// Reports the two sites whose clocks differ most. A slow answer widens the bounds, and causes no report.
+fn skew(survey: &Survey) -> Option<Finding> {
+    let clocks = || survey.sites.iter().filter_map(|site| Some((site.name(), site.clock.as_ref()?)));
+    let (ahead, latest) = clocks().max_by_key(|(_, clock)| clock.start())?;
+    let (behind, earliest) = clocks().min_by_key(|(_, clock)| clock.end())?;
+    let skew = latest.start().checked_sub(*earliest.end()).filter(|skew| *skew > MAX_SKEW)?;
+    let summary = format!("the clock of {ahead} is at least {skew} ms ahead of that of {behind}");
+    let detail = "Keys expire at different times, and an earlier write can win over a later one. Synchronize \
+                  the clocks with NTP.";
+    Some(Finding::new(Warning, "clock", summary, detail))
+}
+
+fn clock(site: &SiteStatus) -> Option<Finding> {
+    let name = site.name();
+    let (severity, summary) = match (site.text("clock_status"), site.text("clock_wrong_at")) {
+        ("wrong", _) => (Warning, format!("the clock of {name} is off by {} ms", site.text("clock_skew_ms"))),
+        ("unverified", _) => {
+            (Warning, format!("{name} could not compare its clock with that of another site"))
+        }
+        (_, "") if site.number("clock_faults") == 0 => return None,
+        (_, "") => (Note, format!("the clock of {name} was wrong earlier")),
+        (_, others) => (Warning, format!("{name} finds the clock of {others} wrong")),
+    };
+    let detail = "A site with a wrong clock keeps the time of its cluster, and cannot become the home. \
+                  Synchronize the clocks with NTP.";
+    Some(Finding::new(severity, "clock", summary, detail))
+}
+
+fn disk(site: &SiteStatus) -> Option<Finding> {
+    let name = site.name();
+    let summary = match site.text("log_problem") {
+        "" if site.number("disk_errors") == 0 => return None,
+        "" => format!("the disk of {name} has reported errors"),
+        problem => format!("{name} rejects writes, because it cannot write its log: {problem}"),
+    };
+    Some(Finding::new(
+        Warning,
+        "disk",
+        summary,
+        "The disk is full or failing. The server's log has the errors.",
+    ))
+}
+
+fn shared_log(site: &SiteStatus) -> Option<Finding> {
+    let problem = site.info.get("shared_log_problem")?;
+    let detail = "The site keeps serving, but does not replicate.";
+    Some(Finding::new(Warning, "shared-log", format!("at {}, {problem}", site.name()), detail))
+}
+
+fn memory(site: &SiteStatus) -> Option<Finding> {
+    let (used, limit) = (site.number("used_memory"), site.number("maxmemory"));
+    let is_full = limit > 0 && used > limit / 10 * 9 && site.text("maxmemory_policy") == "noeviction";
+    is_full.then(|| {
+        let summary = format!("{} uses {} of its {} of memory", site.name(), size(used), size(limit));
+        let detail = "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
+        Finding::new(Warning, "memory", summary, detail)
+    })
+}
+
+fn loading(site: &SiteStatus) -> Option<Finding> {
+    site.is_set("loading").then(|| {
+        let detail = "Commands fail with LOADING. If this lasts, the server's log says why it cannot join.";
+        Finding::new(
+            Warning,
+            "loading",
+            format!("{} waits for a snapshot of its cluster", site.name()),
+            detail,
+        )
+    })
+}

@@ -1,0 +1,205 @@
+//! Findings about races: one for each key prefix, with the command that orders its writes.
+
+use std::collections::BTreeMap;
+
+use quipu_server::{Mode, Preset, RaceKind, presets};
+use serde_json::{Value, json};
+
+use super::report::{Finding, Severity, counted, shell_word};
+use super::survey::{RaceEntry, SiteStatus, Survey};
+
+/// The address that `quipu home` uses without `--server`.
+const DEFAULT_SERVER: &str = "127.0.0.1:6379";
+
+/// The races on the keys with one prefix, at all sites.
+struct RacedPrefix<'a> {
+    prefix: &'a str,
+    /// The mode of these keys, and true if it was chosen for a prefix and not for all keys.
+    mode: (Mode, bool),
+    /// The package that is known to use the prefix.
+    preset: Option<Preset>,
+    by_kind: BTreeMap<RaceKind, RaceEntry>,
+}
+
+pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
+    let mut prefixes: BTreeMap<&str, RacedPrefix<'_>> = BTreeMap::new();
+    let Some(first) = survey.sites.first() else { return Vec::new() };
+    for site in &survey.sites {
+        for race in &site.races {
+            let new = RacedPrefix::of(race, &site.modes);
+            let covers =
+                |ignored: &String| new.prefix.starts_with(ignored.strip_suffix('*').unwrap_or(ignored));
+            if !ignored.iter().any(covers) {
+                prefixes.entry(new.prefix).or_insert(new).add(race);
+            }
+        }
+    }
+    let mut findings: Vec<_> = prefixes.values().map(|prefix| prefix.finding(&first.address)).collect();
+    let is_sampling = |site: &SiteStatus| {
+        let listed: u64 = site.races.iter().map(|race| race.count).sum();
+        site.number("races_unchecked_changes") > 0
+            || site.refusals.is_empty() && listed < site.number("total_races")
+    };
+    findings.extend(survey.names(is_sampling).map(|sites| {
+        let detail = "More concurrent writes or prefixes arrived than a site examines. Counts are lower \
+                      bounds, and a rare race can be missing.";
+        Finding::new(Severity::Note, "race-sample", format!("the races at {sites} are a sample"), detail)
+    }));
+    findings
+}
+
+impl<'a> RacedPrefix<'a> {
+    /// Returns the prefix under which a race is reported, without races.
+    fn of(race: &'a RaceEntry, modes: &'a [(String, Mode)]) -> Self {
+        let entries = modes.iter().filter(|(prefix, _)| race.key.starts_with(prefix));
+        let entry = entries.max_by_key(|(prefix, _)| prefix.len());
+        let (chosen, mode) = entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode));
+        // An entry with a longer prefix would override the preset, or a guessed prefix.
+        let fits =
+            |preset: &Preset| race.key.starts_with(preset.prefix) && preset.prefix.len() >= chosen.len();
+        let known = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));
+        let preset =
+            known.reduce(|best, next| if next.prefix.len() > best.prefix.len() { next } else { best });
+        let guessed = if chosen.len() > race.prefix.len() { chosen } else { &race.prefix };
+        let prefix = preset.map_or(guessed, |preset| preset.prefix);
+        Self { prefix, mode: (mode, !chosen.is_empty()), preset, by_kind: BTreeMap::new() }
+    }
+
+    /// Adds the count of one site, and keeps the latest example.
+    fn add(&mut self, race: &RaceEntry) {
+        let entry = self.by_kind.entry(race.kind).or_insert_with(|| RaceEntry { count: 0, ..race.clone() });
+        let count = entry.count.saturating_add(race.count);
+        if race.age_ms < entry.age_ms {
+            entry.clone_from(race);
+        }
+        entry.count = count;
+    }
+
+    fn finding(&self, server: &str) -> Finding {
+        let is_harmless = self.by_kind.keys().all(|kind| self.is_harmless(*kind));
+        let is_settled = matches!(self.mode, (Mode::Strong, _) | (Mode::Local, true));
+        let severity = if is_harmless || is_settled { Severity::Note } else { Severity::Warning };
+        let keys = match self.prefix {
+            "" => "keys without a recognizable prefix".to_owned(),
+            prefix => format!("keys with the prefix {prefix:?}"),
+        };
+        let verdict = if is_harmless { "usually harmless" } else { "often harmful" };
+        let mut finding = Finding::new(severity, "race", format!("races on {keys} ({verdict})"), "");
+        finding.details.extend(self.by_kind.values().flat_map(describe));
+        finding
+            .details
+            .extend(self.preset.map(|preset| {
+                format!("The package {} uses this prefix: {}.", preset.package, preset.reason)
+            }));
+        finding.details.push(self.advice(is_harmless).to_owned());
+        finding.command = (self.mode.0 != Mode::Strong).then(|| self.command(server));
+        let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
+        let fields = [
+            ("prefix", json!(self.prefix)),
+            ("mode", json!(self.mode.0.name())),
+            ("package", json!(self.preset.map(|preset| preset.package))),
+            ("races", json!(races)),
+        ];
+        finding.fields.extend(fields.map(|(name, value)| (name.to_owned(), value)));
+        finding
+    }
+
+    /// Returns true if a kind of race is usually harmless, unless the package is known to rely on its
+    /// replies.
+    fn is_harmless(&self, kind: RaceKind) -> bool {
+        let relies = |preset: Preset| preset.is_default || kind == RaceKind::Increment;
+        kind.is_usually_harmless() && !self.preset.is_some_and(relies)
+    }
+
+    const fn advice(&self, is_harmless: bool) -> &'static str {
+        match self.mode {
+            (Mode::Strong, _) => {
+                "These keys are in strong mode now, so the races are from before, or from a forced move of \
+                 the home. `quipu doctor --reset` forgets them."
+            }
+            (Mode::Local, true) => {
+                "These keys were put in local mode, which allows races. To order their commands:"
+            }
+            _ if self.prefix.is_empty() => {
+                "Give these keys a prefix, or order the commands on all keys at the home:"
+            }
+            _ if is_harmless => "If it matters, order these commands at the home, for a round trip each:",
+            _ => "Order these commands at the home, for a round trip each:",
+        }
+    }
+
+    /// Returns the shell command that lets the home order all commands on these keys.
+    fn command(&self, server: &str) -> String {
+        let choice = match (self.preset, self.prefix) {
+            (Some(preset), _) => format!("--for {}", preset.package),
+            (None, "") => "--prefix '*' --mode strong".to_owned(),
+            (None, prefix) => format!("--prefix {} --mode strong", shell_word(prefix)),
+        };
+        let server = if server == DEFAULT_SERVER {
+            String::new()
+        } else {
+            format!(" --server {}", shell_word(server))
+        };
+        format!("quipu home {choice}{server}")
+    }
+
+    fn json(&self, race: &RaceEntry) -> Value {
+        json!({
+            "kind": race.kind.name(),
+            "count": race.count,
+            "usually_harmless": self.is_harmless(race.kind),
+            "example": { "key": race.key, "member": race.member, "sites": race.sites, "age_ms": race.age_ms },
+        })
+    }
+}
+
+/// Returns a paragraph about the races of one kind, and one with their example.
+fn describe(race: &RaceEntry) -> [String; 2] {
+    let member = if race.member.is_empty() { String::new() } else { format!(", member {:?}", race.member) };
+    let age = match race.age_ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    };
+    [
+        format!("{}, {}: {}", race.kind, counted(race.count, "write"), explain(race.kind)),
+        format!("Example: key {:?}{member}, at {}, {age} ago.", race.key, race.sites.join(" and ")),
+    ]
+}
+
+const fn explain(kind: RaceKind) -> &'static str {
+    match kind {
+        RaceKind::Count => {
+            "A client added or removed a part and counted the parts, without one that another site wrote \
+             meanwhile. Work that waits for the last part may never start, and a limit can be exceeded."
+        }
+        RaceKind::Add => {
+            "Two sites added the same member, field, bit or key, and both replied that it was new. If that \
+             reply is a lock or filters duplicates, the work was done twice."
+        }
+        RaceKind::Remove => {
+            "Two sites removed the same member, field or element, and both replied that it was there. If \
+             that reply claims a job, the job ran twice."
+        }
+        RaceKind::Swap => {
+            "Two sites replaced a string, and GETSET or SET GET missed the other value. A value was handed \
+             out twice, or not at all."
+        }
+        RaceKind::Delete => {
+            "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
+             redeems a one-time token."
+        }
+        RaceKind::Increment => {
+            "Two sites incremented the same number, and each reply lacked the other increment. The total is \
+             right. This matters if replies are IDs, or are compared with a limit."
+        }
+        RaceKind::Push => {
+            "Two sites pushed to the same list, and each returned length lacked the other elements. No \
+             element is lost. This matters if the length is a position, or counts finished parts."
+        }
+        RaceKind::Overwrite => {
+            "Two sites wrote different values, and one replaced the other unseen. This matters if a value is \
+             read, changed and written back."
+        }
+    }
+}

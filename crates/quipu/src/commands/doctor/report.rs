@@ -1,0 +1,201 @@
+//! The findings of `quipu doctor`, as text and as JSON.
+
+use serde_json::{Map, Value, json};
+
+use super::survey::{SiteStatus, Survey};
+use crate::terminal::{Paint, text_width};
+
+/// The importance of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Severity {
+    /// Something is wrong or unsafe.
+    Warning,
+    /// Something could not be checked.
+    Unknown,
+    /// Something is worth knowing, and usually needs no action.
+    Note,
+}
+
+impl Severity {
+    const ALL: [Self; 3] = [Self::Warning, Self::Unknown, Self::Note];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Warning => "warning",
+            Self::Unknown => "unknown",
+            Self::Note => "note",
+        }
+    }
+}
+
+/// The result of one check.
+#[derive(Debug)]
+pub(super) struct Finding {
+    pub(super) severity: Severity,
+    /// The name of the check. Scripts can rely on it.
+    pub(super) check: &'static str,
+    pub(super) summary: String,
+    /// Paragraphs with the consequences and the cure.
+    pub(super) details: Vec<String>,
+    /// A shell command that removes the cause.
+    pub(super) command: Option<String>,
+    /// Further fields for JSON.
+    pub(super) fields: Map<String, Value>,
+}
+
+impl Finding {
+    pub(super) fn new(severity: Severity, check: &'static str, summary: String, detail: &str) -> Self {
+        let details = if detail.is_empty() { Vec::new() } else { vec![detail.to_owned()] };
+        Self { severity, check, summary, details, command: None, fields: Map::new() }
+    }
+
+    fn json(&self) -> Value {
+        let mut object = json!({
+            "severity": self.severity.name(),
+            "check": self.check,
+            "summary": self.summary,
+            "details": self.details,
+            "command": self.command,
+        });
+        for (name, value) in &self.fields {
+            object[name] = value.clone();
+        }
+        object
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let heading = wrapped(&format!("{}: {}", self.severity.name(), self.summary), "");
+        let mut lines: Vec<_> = heading.iter().map(|line| Paint::of_stdout().bold(line)).collect();
+        lines.extend(self.details.iter().flat_map(|detail| wrapped(detail, "  ")));
+        lines.extend(self.command.iter().map(|command| format!("      {command}")));
+        lines
+    }
+}
+
+/// The sites of a cluster, and all findings in the order of their severity.
+pub(super) struct Report<'a> {
+    survey: &'a Survey,
+    findings: Vec<Finding>,
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn new(survey: &'a Survey, mut all: Vec<Finding>) -> Self {
+        let mut findings = Vec::new();
+        for severity in Severity::ALL {
+            findings.extend(all.extract_if(.., |finding| finding.severity == severity));
+        }
+        Self { survey, findings }
+    }
+
+    pub(super) fn exit_code(&self) -> u8 {
+        match self.findings.first().map(|finding| finding.severity) {
+            Some(Severity::Warning) => 1,
+            Some(Severity::Unknown) => 2,
+            Some(Severity::Note) | None => 0,
+        }
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let answered = self.survey.sites.iter().map(|site| {
+            json!({
+                "name": site.name(),
+                "address": site.address,
+                "answered": true,
+                "clock": site.text("clock_status"),
+                "lag_bytes": self.lag_of(site),
+                "races": site.number("total_races"),
+            })
+        });
+        let silent = self.survey.silent.iter();
+        let silent =
+            silent.map(|site| json!({ "name": site.name, "address": site.address, "answered": false }));
+        json!({
+            "ok": self.exit_code() == 0,
+            "sites": answered.chain(silent).collect::<Vec<_>>(),
+            "findings": self.findings.iter().map(Finding::json).collect::<Vec<_>>(),
+        })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut parts = vec![self.table()];
+        parts.extend(self.findings.iter().map(|finding| finding.lines().join("\n")));
+        let [warnings, unknown, notes] = Severity::ALL.map(|severity| {
+            self.findings.iter().filter(|finding| finding.severity == severity).count() as u64
+        });
+        let gaps = if unknown > 0 { ", and not everything could be checked" } else { "" };
+        parts.push(format!("{}, {}{gaps}", counted(warnings, "warning"), counted(notes, "note")));
+        parts.join("\n\n")
+    }
+
+    /// Returns a table with a row for each site.
+    fn table(&self) -> String {
+        let mut rows = vec![["site", "address", "clock", "lag", "races"].map(str::to_owned)];
+        for site in &self.survey.sites {
+            let lag = size(self.lag_of(site));
+            rows.push(
+                [site.name(), &site.address, site.text("clock_status"), &lag, site.text("total_races")]
+                    .map(printable),
+            );
+        }
+        rows.extend(
+            self.survey.silent.iter().map(|site| [&site.name, &site.address, "?", "?", "?"].map(printable)),
+        );
+        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+        let line = |row: &[String; 5]| {
+            let cells = row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));
+            cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+        };
+        rows.iter().map(line).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Returns the most bytes that another site has not yet replicated to a site.
+    fn lag_of(&self, site: &SiteStatus) -> u64 {
+        let links = self.survey.sites.iter().flat_map(SiteStatus::links);
+        links.filter(|link| link.to == site.name()).map(|link| link.lag_bytes).max().unwrap_or(0)
+    }
+}
+
+/// Returns a number with a noun in the singular or the plural.
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns a size with a decimal unit.
+pub(super) fn size(bytes: u64) -> String {
+    match bytes {
+        ..10_000 => format!("{bytes} B"),
+        10_000..10_000_000 => format!("{} kB", bytes / 1000),
+        _ => format!("{} MB", bytes / 1_000_000),
+    }
+}
+
+/// Returns a text as one word of a POSIX shell.
+pub(super) fn shell_word(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/@,+".contains(&byte);
+    if !text.is_empty() && text.bytes().all(is_plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+/// Escapes control characters, so that a key cannot send commands to the terminal.
+fn printable(text: &str) -> String {
+    let escaped =
+        |char: char| if char.is_control() { char.escape_default().collect() } else { String::from(char) };
+    text.chars().map(escaped).collect()
+}
+
+/// Breaks a paragraph into indented lines that fit the terminal. Later lines are indented by two more spaces.
+fn wrapped(paragraph: &str, indent: &str) -> Vec<String> {
+    let width = text_width();
+    let mut lines: Vec<String> = Vec::new();
+    for word in printable(paragraph).split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < width => line.extend([" ", word]),
+            Some(_) => lines.push(format!("{indent}  {word}")),
+            None => lines.push(format!("{indent}{word}")),
+        }
+    }
+    lines
+}

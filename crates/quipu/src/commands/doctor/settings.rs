@@ -1,0 +1,132 @@
+//! Findings about unsafe settings.
+
+use super::report::Finding;
+use super::report::Severity::{self, Note, Warning};
+use super::survey::{SiteStatus, Survey, part_of};
+
+/// A check of each site's settings.
+struct SettingRule {
+    severity: Severity,
+    check: &'static str,
+    applies: fn(&SiteStatus, &Survey) -> bool,
+    /// The summary, which the names of the sites follow.
+    summary: &'static str,
+    detail: &'static str,
+}
+
+const RULES: &[SettingRule] = &[
+    SettingRule {
+        severity: Warning,
+        check: "password",
+        applies: |site, _| {
+            (is_public(site) || site.is_set("public_http")) && site.number("users_without_password") > 0
+        },
+        summary: "other machines can log in without a password at",
+        detail: "Set --requirepass, and give a password to each user that ACL LIST shows with nopass.",
+    },
+    SettingRule {
+        severity: Warning,
+        check: "secret",
+        applies: |site, _| is_public(site) && !site.is_set("cluster_secret"),
+        summary: "there is a public address and no cluster secret at",
+        detail: "Any program that reaches the address can join the cluster, and read and change all data. \
+                 Give all sites the same --secret.",
+    },
+    SettingRule {
+        severity: Note,
+        check: "tls",
+        applies: |site, _| {
+            let has_plain_link = site.links().any(|link| link.is_up && link.is_plain);
+            is_public(site)
+                && (!site.is_set("tls_certificate") || has_plain_link && site.text("shared_log").is_empty())
+        },
+        summary: "connections from other machines are not encrypted at",
+        detail: "Unless the network is private, set --tls-cert-file, --tls-key-file and --tls-cluster yes.",
+    },
+    SettingRule {
+        severity: Warning,
+        check: "fsync",
+        applies: |site, _| site.text("fsync") == "no",
+        summary: "the write-ahead log is never synced at",
+        detail: "A power failure loses all acknowledged writes that the kernel has not flushed and no other \
+                 site has. Set --fsync everysec or always.",
+    },
+    SettingRule {
+        severity: Note,
+        check: "fsync",
+        applies: |site, survey| site.text("fsync") == "everysec" && is_home(site) && has_locks(survey),
+        summary: "decisions are synced only once a second at",
+        detail: "This site is a home. After a power failure, a lock or a job can be handed out again. \
+                 --fsync always prevents that.",
+    },
+];
+
+/// Commands that show that a cluster holds locks or queues. Statistics do not tell `SET NX` from `SET`, but
+/// most locks are released by a script.
+const LOCKS_AND_QUEUES: &str = "setnx eval evalsha fcall quipu.fence lpop rpop lmpop lmove rpoplpush blpop \
+                                brpop blmpop blmove brpoplpush zpopmin zpopmax bzpopmin bzpopmax \
+                                xreadgroup";
+
+pub(super) fn check(survey: &Survey) -> Vec<Finding> {
+    let apply = |rule: &SettingRule| {
+        let sites = survey.names(|site| (rule.applies)(site, survey))?;
+        Some(Finding::new(rule.severity, rule.check, format!("{} {sites}", rule.summary), rule.detail))
+    };
+    RULES.iter().filter_map(apply).chain(evicted_locks(survey)).chain(unequal_memory(survey)).collect()
+}
+
+/// Reports an eviction policy in a cluster whose clients use locks or queues, at any site.
+fn evicted_locks(survey: &Survey) -> Option<Finding> {
+    let sites = survey.names(evicts).filter(|_| has_locks(survey))?;
+    let evicts_all = |site: &SiteStatus| evicts(site) && site.text("maxmemory_policy").starts_with("allkeys");
+    let (severity, detail) = if survey.sites.iter().any(evicts_all) {
+        (
+            Warning,
+            "Clients use locks, queues or scripts, and an eviction removes any key at all sites. Choose a \
+             volatile policy and set TTLs only on cached keys, or run the cache as a separate cluster.",
+        )
+    } else {
+        (
+            Note,
+            "Clients use locks, queues or scripts. A lock has a TTL, so it can be evicted and get a second \
+             holder. Run the cache as a separate cluster if that matters.",
+        )
+    };
+    Some(Finding::new(severity, "eviction", format!("locks or queues can be evicted at {sites}"), detail))
+}
+
+/// Reports sites that evict keys while others have more memory or no eviction policy.
+fn unequal_memory(survey: &Survey) -> Option<Finding> {
+    // Read replicas evict nothing, and servers of different ranges have different data.
+    let is_comparable =
+        |site: &&SiteStatus| !site.is_set("slave_read_only") && !site.is_set("cluster_enabled");
+    let sites = survey.names(|site| {
+        let keeps_more =
+            |other: &SiteStatus| !evicts(other) || other.number("maxmemory") > site.number("maxmemory");
+        evicts(site) && is_comparable(&site) && survey.sites.iter().filter(is_comparable).any(keeps_more)
+    })?;
+    let summary = format!("keys that other sites would keep are evicted at {sites}");
+    let detail = "An eviction deletes the key at all sites. Give all sites the same --maxmemory and \
+                  --maxmemory-policy.";
+    Some(Finding::new(Warning, "eviction", summary, detail))
+}
+
+fn is_public(site: &SiteStatus) -> bool {
+    site.is_set("public_address")
+}
+
+/// Returns true if a site decides for other sites.
+fn is_home(site: &SiteStatus) -> bool {
+    let mut homes = (0..site.info.len()).map_while(|index| site.info.get(&format!("home{index}")));
+    site.links().next().is_some() && homes.any(|home| part_of(home, "site") == site.name())
+}
+
+fn evicts(site: &SiteStatus) -> bool {
+    site.number("maxmemory") > 0 && site.text("maxmemory_policy") != "noeviction"
+}
+
+/// Returns true if the clients of any site use locks or queues.
+fn has_locks(survey: &Survey) -> bool {
+    let mut fields = LOCKS_AND_QUEUES.split_whitespace().map(|command| format!("cmdstat_{command}"));
+    fields.any(|field| survey.sites.iter().any(|site| site.info.contains_key(&field)))
+}

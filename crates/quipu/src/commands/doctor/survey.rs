@@ -1,0 +1,251 @@
+//! The answers of all sites of a cluster.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::RangeInclusive;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+
+use quipu_server::{Mode, RaceKind};
+
+use crate::commands::connection::Access;
+use crate::exit::Exit;
+use crate::terminal::present;
+
+/// The time within which a site must answer all questions.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The state of a cluster, as its sites report it.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// The sites that have answered, beginning with `--server`.
+    pub(super) sites: Vec<SiteStatus>,
+    /// The members that have not answered.
+    pub(super) silent: Vec<SilentSite>,
+}
+
+/// A member that has not answered.
+pub(super) struct SilentSite {
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) problem: String,
+}
+
+/// The answers of one site.
+#[derive(Default)]
+pub(super) struct SiteStatus {
+    pub(super) address: String,
+    /// The fields of `INFO`.
+    pub(super) info: BTreeMap<String, String>,
+    /// The bounds of the site's time at the start of the survey, in milliseconds since 1970.
+    pub(super) clock: Option<RangeInclusive<u64>>,
+    pub(super) races: Vec<RaceEntry>,
+    /// The consistency mode of each prefix.
+    pub(super) modes: Vec<(String, Mode)>,
+    /// The names and addresses of the other servers. Those of other ranges have no name.
+    pub(super) others: Vec<(String, String)>,
+    /// The commands that the site has refused, with its errors.
+    pub(super) refusals: Vec<String>,
+}
+
+/// The races of one kind on keys with one prefix, and the latest as an example.
+#[derive(Clone)]
+pub(super) struct RaceEntry {
+    pub(super) prefix: String,
+    pub(super) kind: RaceKind,
+    pub(super) count: u64,
+    pub(super) key: String,
+    pub(super) member: String,
+    /// The two sites of the example.
+    pub(super) sites: [String; 2],
+    pub(super) age_ms: u64,
+}
+
+impl Survey {
+    /// Asks a server, and then all other servers that it names, in parallel. Fails if the first does not
+    /// answer.
+    pub(super) fn take(access: &Access, resets: bool) -> Result<Self, Exit> {
+        let start = present();
+        let first = Inquiry::begin(access.clone(), start, resets).finish().map_err(Exit::usage)?;
+        let begin = |(name, address): &(String, String)| {
+            (name.clone(), Inquiry::begin(access.at(address), start, resets))
+        };
+        let inquiries: Vec<_> = first.others.iter().map(begin).collect();
+        let mut survey = Self { sites: vec![first], silent: Vec::new() };
+        for (name, inquiry) in inquiries {
+            let address = inquiry.address.clone();
+            let problem = match inquiry.finish() {
+                Ok(site) if name.is_empty() || site.name() == name => {
+                    if survey.sites.iter().all(|known| known.text("run_id") != site.text("run_id")) {
+                        survey.sites.push(site);
+                    }
+                    continue;
+                }
+                Ok(site) => format!("{address} is the address of {} on this machine", site.name()),
+                Err(problem) => problem,
+            };
+            let name = if name.is_empty() { address.clone() } else { name };
+            survey.silent.push(SilentSite { name, address, problem });
+        }
+        Ok(survey)
+    }
+
+    /// Returns the names of the sites that pass a test as a list in prose, or `None` if there is none.
+    pub(super) fn names(&self, test: impl Fn(&SiteStatus) -> bool) -> Option<String> {
+        let names: Vec<_> = self.sites.iter().filter(|site| test(site)).map(SiteStatus::name).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+}
+
+/// The questions to one site, on a thread. A connection to a host that drops packets can block for minutes.
+struct Inquiry {
+    address: String,
+    answer: Receiver<Result<SiteStatus, String>>,
+    deadline: Instant,
+}
+
+impl Inquiry {
+    fn begin(access: Access, start: Instant, resets: bool) -> Self {
+        let (sender, answer) = channel();
+        let address = access.address();
+        std::thread::spawn(move || {
+            // After the deadline, nobody waits for the answer.
+            let _ =
+                sender.send(SiteStatus::ask(&access, start, resets).map_err(|error| access.problem(&error)));
+        });
+        Self { address, answer, deadline: present() + TIMEOUT }
+    }
+
+    fn finish(self) -> Result<SiteStatus, String> {
+        let answer = self.answer.recv_timeout(self.deadline.saturating_duration_since(present()));
+        answer.map_err(|_| format!("no answer from {} within {} seconds", self.address, TIMEOUT.as_secs()))?
+    }
+}
+
+impl SiteStatus {
+    /// Returns the status of a site that has only answered `INFO`.
+    pub(super) fn new(address: String, info: &str) -> Self {
+        let fields = info.lines().filter_map(|line| line.split_once(':'));
+        let mut site = Self { address, ..Self::default() };
+        site.info.extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        site
+    }
+
+    fn ask(access: &Access, start: Instant, resets: bool) -> io::Result<Self> {
+        let elapsed = || u64::try_from((present() - start).as_millis()).unwrap_or(u64::MAX);
+        let (sent, info, received) = (elapsed(), access.call(&["INFO", "everything"])?, elapsed());
+        let mut site = Self::new(access.address(), &info.concat());
+        if site.text("quipu_version").is_empty() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the server is not Quipu"));
+        }
+        let time = site.number("server_time_usec") / 1000;
+        site.clock = (time > 0).then(|| time.saturating_sub(received)..=time.saturating_sub(sent));
+        let members = site.call(access, &["QUIPU.MEMBERS"])?;
+        for [name, address, state] in members.as_chunks().0 {
+            if state != "this site" {
+                site.add_other(name, address);
+            }
+        }
+        if site.is_set("cluster_enabled") {
+            let nodes = site.call(access, &["CLUSTER", "NODES"])?.concat();
+            let others = nodes.lines().filter(|node| !node.contains("myself"));
+            others
+                .filter_map(|node| node.split([' ', '@']).nth(1))
+                .for_each(|address| site.add_other("", address));
+        }
+        if site.info.contains_key("total_races") {
+            let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
+            let mode = |[prefix, mode]: &[String; 2]| {
+                Some((prefix.strip_suffix('*').unwrap_or(prefix).to_owned(), mode.parse().ok()?))
+            };
+            site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
+            let races = site.call(access, &["QUIPU.RACES", "RESET"][..=usize::from(resets)])?;
+            site.races = parse_races(&races, site.name());
+        } else {
+            site.refusals.push("it runs an older Quipu, which does not count races".to_owned());
+        }
+        Ok(site)
+    }
+
+    /// Sends a command. An error reply is noted as a refusal, and counts as an empty reply.
+    fn call(&mut self, access: &Access, words: &[&str]) -> io::Result<Vec<String>> {
+        access.call(words).or_else(|error| {
+            if error.kind() != io::ErrorKind::Other {
+                return Err(error);
+            }
+            self.refusals.push(format!("{} fails with {error}", words[0]));
+            Ok(Vec::new())
+        })
+    }
+
+    fn add_other(&mut self, name: &str, address: &str) {
+        if self.others.iter().all(|(_, known)| known != address) {
+            self.others.push((name.to_owned(), address.to_owned()));
+        }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.text("site")
+    }
+
+    /// Returns a field of `INFO`, or an empty text.
+    pub(super) fn text(&self, field: &str) -> &str {
+        self.info.get(field).map_or("", String::as_str)
+    }
+
+    /// Returns a number of `INFO`, or 0.
+    pub(super) fn number(&self, field: &str) -> u64 {
+        self.text(field).parse().unwrap_or(0)
+    }
+
+    pub(super) fn is_set(&self, field: &str) -> bool {
+        self.text(field) == "1"
+    }
+
+    /// Returns the site's view of the other members.
+    pub(super) fn links(&self) -> impl Iterator<Item = LinkStatus<'_>> {
+        let lines = (0..self.info.len()).map_while(|index| self.info.get(&format!("peer{index}")));
+        lines.map(|line| {
+            let part = |name| part_of(line, name);
+            let lag_bytes = part("lag_bytes").parse().unwrap_or(0);
+            LinkStatus {
+                to: part("name"),
+                is_up: part("link") == "up",
+                is_plain: part("tls") == "0",
+                lag_bytes,
+            }
+        })
+    }
+}
+
+/// One site's view of its link to another.
+pub(super) struct LinkStatus<'a> {
+    pub(super) to: &'a str,
+    pub(super) is_up: bool,
+    /// True if the link is not encrypted.
+    pub(super) is_plain: bool,
+    /// The bytes of the write-ahead log that the other site has not acknowledged.
+    pub(super) lag_bytes: u64,
+}
+
+/// Returns a value in a field of `INFO` such as `name=paris,link=up`, or an empty text.
+pub(super) fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
+    field.split(',').find_map(|part| part.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+}
+
+/// Reads the reply of a site to `QUIPU.RACES`. A later release can add fields and kinds, which are skipped.
+pub(super) fn parse_races(words: &[String], site: &str) -> Vec<RaceEntry> {
+    let parse = |pairs: &[[String; 2]]| {
+        let field = |wanted| pairs.iter().find(|[name, _]| name == wanted).map(|[_, value]| value.clone());
+        Some(RaceEntry {
+            prefix: field("prefix")?,
+            kind: field("kind")?.parse().ok()?,
+            count: field("count")?.parse().ok()?,
+            key: field("key")?,
+            member: field("member")?,
+            sites: [site.to_owned(), field("site")?],
+            age_ms: field("age-ms")?.parse().ok()?,
+        })
+    };
+    words.as_chunks().0.chunk_by(|_, [name, _]| name != "prefix").filter_map(parse).collect()
+}
