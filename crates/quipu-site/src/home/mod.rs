@@ -53,7 +53,7 @@ use readiness::Readiness;
 use requests::Requests;
 use routing::{home_of, is_elsewhere};
 use scripts::LinkScripts;
-use watch::{Positions, large_keys};
+use watch::{Positions, versioned_keys};
 
 /// The first format whose releases send the key of a cancelled task.
 const CANCELS_WITH_KEY: u8 = 6;
@@ -389,7 +389,7 @@ impl Homes {
         }
         inbox.scripts.provide(&task, cx.store);
         self.blocked.remove(to.id(), cx.store);
-        if large_keys(&task).next().is_some() {
+        if versioned_keys(&task).next().is_some() {
             // The comparison reads the latest changes from the WAL.
             self.commit_results(cx);
             cx.commit();

@@ -12,7 +12,7 @@ use super::blocked::Blocked;
 use super::executor::put_back;
 use super::routing::home_of;
 use super::scripts::LinkScripts;
-use super::watch::{self, large_keys};
+use super::watch::{self, versioned_keys};
 use crate::protocol::{Effect, Message, Now, Outcome, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{MAX_SILENCE, Peers};
@@ -79,7 +79,7 @@ struct Request {
     waits: bool,
     /// `None` while the home shall execute the request.
     withdrawal: Option<Withdrawal>,
-    /// The number of changes of each large watched key when the request began.
+    /// The number of changes of each key that is watched by version, when the request began.
     changes: Vec<u64>,
 }
 
@@ -98,7 +98,8 @@ impl Request {
     /// Returns the task for this site's present version, unless the request is withdrawn.
     fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
         let mut task = self.withdrawal.is_none().then(|| Arc::clone(&self.task))?;
-        if !large_keys(&task).map(|name| store.watches.changes_of(name)).eq(self.changes.iter().copied()) {
+        if !versioned_keys(&task).map(|name| store.watches.changes_of(name)).eq(self.changes.iter().copied())
+        {
             watch::settle(Arc::make_mut(&mut task), false);
         }
         Some(task)
@@ -106,7 +107,16 @@ impl Request {
 }
 
 impl Requests {
-    pub(crate) fn open(&mut self, task: Arc<Task>, store: &mut Store, replica: &Replica, now: Now) -> u64 {
+    pub(crate) fn open(
+        &mut self,
+        mut task: Arc<Task>,
+        store: &mut Store,
+        replica: &Replica,
+        now: Now,
+    ) -> u64 {
+        if task.watched.as_ref().is_some_and(|watched| !watched.is_empty()) {
+            watch::add_versions(Arc::make_mut(&mut task), store);
+        }
         self.incarnation = Some(store.id());
         self.last += 1;
         let size = task.size();
@@ -120,7 +130,7 @@ impl Requests {
             repeat: 0,
             waits: task.waits().is_some(),
             withdrawal: None,
-            changes: large_keys(&task).map(|name| store.watches.watch(name)).collect(),
+            changes: versioned_keys(&task).map(|name| store.watches.watch(name)).collect(),
             task,
         };
         if !request.waits {
@@ -190,7 +200,7 @@ impl Requests {
             size += task.size();
             requests.push((serial, task));
         }
-        let needs_all = requests.iter().any(|(_, task)| large_keys(task).next().is_some());
+        let needs_all = requests.iter().any(|(_, task)| versioned_keys(task).next().is_some());
         let version = wire::encode(&if needs_all { cx.store.version() } else { cx.store.frontier() });
         let version = Bytes::new(&version);
         let requests = requests.iter().map(|(serial, task)| (*serial, Cow::Borrowed(&**task))).collect();
@@ -332,7 +342,7 @@ impl Requests {
             self.sent.remove(&serial);
         }
         blocked.remove((self.incarnation.unwrap_or_else(|| store.id()), number), store);
-        large_keys(&request.task).for_each(|name| store.watches.unwatch(name));
+        versioned_keys(&request.task).for_each(|name| store.watches.unwatch(name));
         Some(request)
     }
 }

@@ -3,11 +3,14 @@
 //! A request has a digest of each small key. A digest of a large key would take too long, so the home looks
 //! at the changes that the asking site had not seen instead: the frames in transit. The asking site watches
 //! the key until the request has ended, and so vouches for it up to the version that it sends.
+//!
+//! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
+//! small keys too, as far as that is cheap.
 
 use std::collections::VecDeque;
 
 use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::{Store, affects};
+use quipu_store::{Mode, Store, affects};
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, version_up_to};
@@ -19,12 +22,18 @@ const FORMAT_BY_VERSION: u8 = 6;
 /// In place of a digest: the key must have no change beyond the version of the request.
 const BY_VERSION: [u8; 20] = [0; 20];
 
+/// Beside a digest: the key must have no change beyond that version that the home can find quickly.
+const ALSO_BY_VERSION: [u8; 20] = [1; 20];
+
 /// In place of a digest: the key has changed.
 const CHANGED: [u8; 20] = [u8::MAX; 20];
 
 /// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The
 /// reply follows these frames, so the client's next attempt has fewer of them.
 const MAX_UNSEEN: usize = 32 << 20;
+
+/// Maximum size of the frames in which the home looks for undone changes of keys that are not strong.
+const MAX_SEARCHED: usize = 256 << 10;
 
 /// Time between two [`Positions`], in milliseconds, and their maximum number. They cover a client's wait.
 const POSITION_INTERVAL: u64 = 100;
@@ -46,13 +55,17 @@ impl Positions {
         }
     }
 
-    /// Compares the large keys of a task whose site had `version`, and confirmed the WAL before `known`.
+    /// Searches the changes of the watched keys that a site lacked. It had `version`, and had confirmed the WAL
+    /// before `known`.
     pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: u64, cx: &mut Cx<'_>) {
-        let names: Vec<&[u8]> = large_keys(task).collect();
-        if self.back_from(known).find_map(|start| has_changed(&names, version, start, cx)) == Some(false) {
-            check_expiry(task, cx.store);
-        } else {
-            settle(task, false);
+        let names: Vec<&[u8]> = versioned_keys(task).collect();
+        let has_large = keys_with(task, BY_VERSION).next().is_some();
+        let is_exact = has_large || names.iter().any(|name| cx.store.homes.mode_of(name) == Mode::Strong);
+        let limit = if is_exact { MAX_UNSEEN } else { MAX_SEARCHED };
+        match self.back_from(known).find_map(|start| search(&names, version, start, limit, cx)) {
+            Some(Found::Nothing) => check_expiry(task, cx.store),
+            Some(Found::Change) => settle(task, false),
+            Some(Found::TooMuch) | None => settle(task, !has_large),
         }
     }
 
@@ -65,7 +78,7 @@ impl Positions {
 }
 
 pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
-    ![BY_VERSION, CHANGED].contains(bytes)
+    ![BY_VERSION, ALSO_BY_VERSION, CHANGED].contains(bytes)
 }
 
 /// Returns what a task needs to know about a watched key with this stored name.
@@ -75,26 +88,53 @@ pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
     if is_small { quipu_store::digest(store, name) } else { BY_VERSION }
 }
 
+/// Makes a task watch its small keys by version, too.
+pub(super) fn add_versions(task: &mut Task, store: &Store) {
+    if let Some(watched) = task.watched.as_mut().filter(|_| store.format() >= FORMAT_BY_VERSION) {
+        let small = watched.iter().filter(|(_, digest)| is_digest(digest));
+        watched.extend(small.map(|(name, _)| (name.clone(), ALSO_BY_VERSION)).collect::<Vec<_>>());
+    }
+}
+
 /// Returns the stored names of the keys that a task watches by version.
-pub(super) fn large_keys(task: &Task) -> impl Iterator<Item = &[u8]> {
-    task.watched.iter().flatten().filter(|(_, digest)| *digest == BY_VERSION).map(|(name, _)| &name[..])
+pub(super) fn versioned_keys(task: &Task) -> impl Iterator<Item = &[u8]> {
+    keys_with(task, BY_VERSION).chain(keys_with(task, ALSO_BY_VERSION))
+}
+
+fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
+    task.watched.iter().flatten().filter(move |(_, digest)| *digest == mark).map(|(name, _)| &name[..])
 }
 
 /// Ends the comparison of large keys that have no new changes. Expiry is the only thing left to look for.
 pub(super) fn check_expiry(task: &mut Task, store: &Store) {
-    let is_unchanged = large_keys(task).all(|name| store.has(name));
+    let is_unchanged = keys_with(task, BY_VERSION).all(|name| store.has(name));
     settle(task, is_unchanged);
 }
 
 /// Ends the comparison by version with its result.
 pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
     let Some(watched) = &mut task.watched else { return };
-    watched.retain(|(_, digest)| !(is_unchanged && *digest == BY_VERSION));
-    watched.iter_mut().filter(|(_, digest)| *digest == BY_VERSION).for_each(|(_, digest)| *digest = CHANGED);
+    let is_versioned = |digest: &[u8; 20]| [BY_VERSION, ALSO_BY_VERSION].contains(digest);
+    watched.retain(|(_, digest)| !(is_unchanged && is_versioned(digest)));
+    watched.iter_mut().filter(|(_, digest)| is_versioned(digest)).for_each(|(_, digest)| *digest = CHANGED);
 }
 
-/// Returns true if a key can have changed beyond a version. `None` if that depends on WAL before `start`.
-fn has_changed(names: &[&[u8]], version: &VersionVector, start: u64, cx: &mut Cx<'_>) -> Option<bool> {
+/// The result of a search for changes.
+enum Found {
+    Nothing,
+    Change,
+    /// The frames exceed the limit.
+    TooMuch,
+}
+
+/// Looks for changes of keys beyond a version. Returns `None` if that depends on the WAL before `start`.
+fn search(
+    names: &[&[u8]],
+    version: &VersionVector,
+    start: u64,
+    limit: usize,
+    cx: &mut Cx<'_>,
+) -> Option<Found> {
     let mut checked = version.clone();
     let mut position = start.max(cx.wal.begin());
     let mut size = 0;
@@ -104,12 +144,15 @@ fn has_changed(names: &[&[u8]], version: &VersionVector, start: u64, cx: &mut Cx
         position = next;
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
-        if size > MAX_UNSEEN || frame.last > number && affects(&frame.bytes, names) {
-            return Some(true);
+        if size > limit {
+            return Some(Found::TooMuch);
+        }
+        if frame.last > number && affects(&frame.bytes, names) {
+            return Some(Found::Change);
         }
         if frame.first <= number + 1 {
             checked.join(&version_up_to(frame.incarnation, frame.last));
         }
     }
-    checked.includes(&cx.store.version()).then_some(false)
+    checked.includes(&cx.store.version()).then_some(Found::Nothing)
 }

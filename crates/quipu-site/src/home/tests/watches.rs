@@ -1,4 +1,4 @@
-//! Transactions that watch large keys.
+//! Transactions that watch keys.
 
 use quipu_store::HOMES;
 use serde_bytes::ByteBuf;
@@ -124,5 +124,22 @@ fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
         pair.receive(PARIS, &late);
         pair.deliver(PARIS);
         assert_eq!(pair.answer(TOKYO, number).as_deref(), Some(reply));
+    }
+}
+
+#[test]
+fn a_change_that_was_undone_ends_the_transaction() {
+    let large = format!("SET other {}", "x".repeat(300_000));
+    for (mode, other, reply) in
+        [("decisions", "INCR other", "null"), ("decisions", &large, "[1]"), ("strong", &large, "null")]
+    {
+        let mut pair = Pair::new();
+        pair.call(PARIS, &format!("QUIPU.CONSISTENCY k {mode}"));
+        pair.pass(200);
+        let task = update(&mut pair);
+        for line in [other, "SET k v", "DEL k"] {
+            pair.call(PARIS, line);
+        }
+        assert_eq!(pair.forward(task), reply, "{mode}");
     }
 }
