@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Effect, Input, Publication, Site, SnapshotStep, Wal};
+use quipu_store::Mode;
 
 use super::Shard;
 use super::backlog::max_unsynced;
@@ -74,7 +75,8 @@ impl Shard {
     ///
     /// The client's changes are before the position `wrote`. They must be with the operating system, which
     /// keeps them if the process is killed. With `--fsync always` or `log`, replies to reads wait as well,
-    /// because they can show changes of other clients. A result from a home is before the position `decided`.
+    /// because they can show changes of other clients. So they do if all keys are strong: a kill must not
+    /// undo what was read. A result from a home is before the position `decided`.
     pub(crate) fn hold_replies(
         &mut self,
         config: &Config,
@@ -82,7 +84,9 @@ impl Shard {
         wrote: u64,
         decided: u64,
     ) {
-        if matches!(config.fsync, Fsync::Always | Fsync::SharedLog) || wrote > self.wal.written() {
+        let waits_for_others = matches!(config.fsync, Fsync::Always | Fsync::SharedLog)
+            || self.site.store.homes.mode_of(b"") == Mode::Strong;
+        if waits_for_others || wrote > self.wal.written() {
             self.held.push(outgoing, wrote, decided);
             self.request_commit();
         }
