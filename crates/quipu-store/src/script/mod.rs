@@ -160,6 +160,16 @@ impl Script {
         Ok(hash)
     }
 
+    /// Makes a script known as `EVAL` does, for a call that runs at another site. Ignores an invalid script.
+    pub fn remember(store: &mut Store, text: &[u8]) {
+        let hash = hash(text);
+        if store.scripts.text(&hash).is_none()
+            && Lease::take(&mut store.rng).program(&hash, text, false).is_ok()
+        {
+            store.scripts.cache.add(hash, text);
+        }
+    }
+
     /// Forgets all scripts.
     pub fn forget_all(store: &mut Store) {
         store.scripts.cache = Cache::default();

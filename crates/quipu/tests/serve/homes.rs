@@ -1,5 +1,6 @@
 //! Commands that one site, the home, runs for the clients of all sites.
 
+mod differential;
 mod modes;
 mod operating;
 mod pipelines;

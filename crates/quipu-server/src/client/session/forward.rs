@@ -8,8 +8,10 @@
 //! - waits for their results otherwise.
 
 use quipu_site::{Place, SEVERAL, Task};
-use quipu_store::host_commands::{PING, SCRIPT, SELECT, run_script_command};
-use quipu_store::{CommandSpec, Mode, Output, Replies, Routing, elements_of, flag, play, split_replies};
+use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, run_script_command};
+use quipu_store::{
+    CommandSpec, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag, play, split_replies,
+};
 use serde_bytes::ByteBuf;
 
 use super::forwarded::{Batch, Slot, Step};
@@ -113,7 +115,7 @@ impl Session {
     }
 
     /// Returns the place of the queued commands and the watched keys.
-    fn place_of_transaction(&self, shard: &Shard) -> Place {
+    fn place_of_transaction(&self, server: &Server, shard: &Shard) -> Place {
         let queue = self.transaction.commands().as_slice();
         let decided = self.transaction.watched().chain(taken_from(queue));
         let mut place = decided
@@ -126,6 +128,9 @@ impl Session {
                 let chosen = String::from_utf8_lossy(args[1]).parse().ok();
                 database =
                     chosen.filter(|chosen| shard.site.store.database(*chosen).is_ok()).unwrap_or(database);
+            }
+            if changes_functions(command, server.shards.has_several()) {
+                place = place.and(shard.site.place_of(b"", Mode::Decisions));
             }
             place = place.and(self.place_in(database, shard, command, &args));
         }
@@ -166,7 +171,7 @@ impl Session {
     fn special_destination(&self, server: &Server, shard: &Shard, call: Routed<'_>) -> Option<Destination> {
         let Routed { command, args, .. } = call;
         if command.has(flag::RUNS_QUEUE) {
-            return destination_of(self.place_of_transaction(shard), shard);
+            return destination_of(self.place_of_transaction(server, shard), shard);
         }
         // A blocked client has a request of its own, and the homes of several shards have no common reply.
         if command.waits(&args[1..]) || server.shards.has_several() && command.routing != Routing::ByKey {
@@ -200,6 +205,12 @@ impl Session {
     ) -> Result<Option<Destination>, Stop> {
         let Routed { command, args, .. } = call;
         match destination {
+            // The earlier commands can change a watched key, and leave its value as it was.
+            _ if command.has(flag::RUNS_QUEUE) && self.transaction.watched().next().is_some() => {
+                Err(Stop::Drain)
+            }
+            // The link takes the script of an earlier `EVALSHA` from the cache of this site.
+            _ if SCRIPT.subcommand_name(command) == Some("flush") => Err(Stop::Drain),
             Some(Destination::Home(key))
                 if self.has_same_home(shard, &key) && !command.has(flag::CONFIGURES) =>
             {
@@ -231,8 +242,7 @@ impl Session {
     fn can_carry(&self, server: &Server, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
         let is_local = if command.has(flag::RUNS_QUEUE) {
             self.transaction.commands().all(|(command, _)| command.is_portable())
-                && self.transaction.watched().next().is_none()
-                && self.place_of_transaction(shard) == Place::Everywhere
+                && self.place_of_transaction(server, shard) == Place::Everywhere
         } else {
             command.is_portable()
                 && !command.waits(&args[1..])
@@ -306,6 +316,9 @@ impl Session {
             // This site sends the script to whichever site is the home when it is called.
             run_script_command(server.store_mut(range)?, &args[1..], &mut Replies::default());
         }
+        if command.script == Some(ScriptSource::Text) {
+            Script::remember(server.store_mut(range)?, args[1]);
+        }
         self.forwarded.push(command, to_owned(args));
         self.forwarded.reserve(Slot::Command { command, is_muted: self.is_muted() });
         self.forwarding.unsent += 1;
@@ -354,6 +367,7 @@ impl Session {
             .map(|name| (ByteBuf::from(name), shard.site.watch_digest(name)))
             .collect();
         self.open_batch(server, range, Some(watched))?;
+        let has_several_ranges = server.shards.has_several();
         let shard = server.shard_mut(range)?.0;
         let mut steps = Vec::new();
         for (command, args) in queue {
@@ -363,8 +377,12 @@ impl Session {
                 // A later command can call the script.
                 run_script_command(&mut shard.site.store, &call[1..], &mut Replies::default());
             }
+            if command.script == Some(ScriptSource::Text) {
+                Script::remember(&mut shard.site.store, call[1]);
+            }
             let is_for_both = SELECT.is_called_by(&call) || is_load && !is_old;
             let is_for_home = command.is_store()
+                || changes_functions(command, has_several_ranges)
                 || command.publishes()
                 || self.place(shard, command, &call) != Place::Everywhere;
             if is_for_both || is_for_home {
@@ -544,6 +562,11 @@ fn destination_of(place: Place, shard: &Shard) -> Option<Destination> {
         Place::Home { key, .. } => Some(Destination::Home(key)),
         Place::Several => Some(Destination::Nowhere(SEVERAL.to_owned())),
     }
+}
+
+/// Returns true for a command that changes the functions. Several ranges have no common home for it.
+fn changes_functions(command: &CommandSpec, has_several_ranges: bool) -> bool {
+    command.writes && FUNCTION.subcommand_name(command).is_some() && !has_several_ranges
 }
 
 fn uses_script_cache(command: &CommandSpec) -> bool {
