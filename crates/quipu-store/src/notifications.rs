@@ -112,7 +112,7 @@ fn report(store: &mut Store, before: &KeyState, keeps_expiry: bool) {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{apply, frames_of, say, say_all};
+    use crate::testing::{frames_of, say, say_all};
     use crate::{EventFilter, FORMAT, Mode, Store};
 
     /// Returns three members of a cluster with these classes of events. `*` includes remote writes.
@@ -136,7 +136,9 @@ mod tests {
     fn events(stores: &mut [Store; 3]) -> [String; 3] {
         let frames = stores.each_mut().map(frames_of);
         stores.each_mut().map(|store| {
-            frames.iter().chain(&frames).for_each(|frames| apply(store, frames));
+            for frame in frames.iter().chain(&frames).flatten() {
+                store.receive(&frame.bytes).unwrap();
+            }
             let events = store.events.take().into_iter();
             events
                 .map(|event| format!("{} {}", event.name, event.key.escape_ascii()))
