@@ -235,7 +235,10 @@ impl HomeMap {
     fn of_key(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
         // Of the prefixes of one key, the longest is the last in order.
         let mut homes = self.by_prefix.iter();
-        homes.rfind(|(prefix, _)| key.starts_with(prefix)).map(|(prefix, home)| (&prefix[..], home))
+        // `memcmp` is slow for an empty vector, whose address is not mapped.
+        homes
+            .rfind(|(prefix, _)| prefix.is_empty() || key.starts_with(prefix))
+            .map(|(prefix, home)| (&prefix[..], home))
     }
 
     fn handed_over(&self, me: NodeName) -> Option<(Vec<u8>, u64)> {

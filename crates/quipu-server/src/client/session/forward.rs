@@ -231,11 +231,13 @@ impl Session {
 
     /// Returns true if a key has the home of the forwarded commands, also after a move, and that answers.
     fn has_same_home(&self, shard: &Shard, key: &[u8]) -> bool {
-        let [theirs, ours] = [self.forwarded.key(), key].map(|key| shard.site.store.homes.home_of(key));
-        shard.range() == self.forwarded.range()
-            && theirs
-                .zip(ours)
-                .is_some_and(|(theirs, ours)| theirs.0 == ours.0 && shard.site.is_reachable(&ours.1.site))
+        let homes = &shard.site.store.homes;
+        let Some((_, home)) = homes.home_of(key).filter(|_| shard.range() == self.forwarded.range()) else {
+            return false;
+        };
+        // Two prefixes can have one site now, and different ones after a move.
+        homes.home_of(self.forwarded.key()).is_some_and(|(_, theirs)| std::ptr::eq(theirs, home))
+            && (self.forwarded.has_room_in(self.database) || shard.site.is_reachable(&home.site))
     }
 
     /// Returns true if a local command has the same effect at the home of the forwarded ones.

@@ -116,8 +116,11 @@ impl Forwarded {
 
     /// Sends the open batch, and opens one with a task that has no commands yet.
     pub(super) fn open(&mut self, task: Task, shard: &mut Shard, client: &Rc<Client>) {
+        // A batch that follows a full one is likely to become full too.
+        let capacity = self.open.as_ref().map_or(0, |(task, _)| task.commands.len().min(MAX_BATCH_COMMANDS));
         self.send(shard, client);
-        self.open = Some((task, Slots::default()));
+        let task = Task { commands: Vec::with_capacity(capacity), ..task };
+        self.open = Some((task, Slots { all: Vec::with_capacity(capacity), ..Slots::default() }));
         self.count(size_of::<Batch>() + size_of::<Task>());
     }
 

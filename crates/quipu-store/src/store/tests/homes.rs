@@ -163,7 +163,7 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     // An older move arrives late.
     let mut paris = from_snapshot(&mut paris);
     pass(&mut oslo, &mut paris);
-    assert!(!paris.homes.has_prefixes() && !paris.homes.has_others());
+    assert!(paris.homes.all().len() == 1 && !paris.homes.has_others());
     paris.set_home(b"ids:", "", false);
-    assert!(paris.homes.has_prefixes());
+    assert_eq!(paris.homes.all().len(), 2);
 }
