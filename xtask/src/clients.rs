@@ -1,238 +1,134 @@
-//! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the table of `docs/server/compatibility.md`.
+//! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the tables of
+//! `docs/server/compatibility.md`.
 //!
-//! Each package has a script in `crates/quipu/tests/packages`. It runs once with one site, and once with two linked ones. A
-//! script begins with the package's name and its use.
+//! Each package has a [script](scripts) that uses it at two addresses at the same time. The script runs with one site, with two
+//! sites on loopback, and with two distant sites. A race can pass by luck, so a script that depends on the home also has a
+//! control run: without what it needs, it must lose its race.
+
+pub(crate) mod options;
+pub(crate) mod scripts;
+pub(crate) mod sites;
 
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::Duration;
+use std::fs;
+use std::path::Path;
 
-use crate::command::{answers_version, run};
-use crate::steps::{QUIPU, build_quipu};
+use options::{Options, Run};
+use scripts::{Need, Script};
+use sites::{Pair, Site};
 
-const SCRIPTS: &str = "crates/quipu/tests/packages";
+/// The timeout of one script, in seconds. The first run of a Python script also installs its packages.
+const TIMEOUT: u32 = 300;
 
-/// Longest time of one script, in seconds. The first run of a Python script also installs its packages.
-const PATIENCE: u32 = 120;
+/// The exit code of a script whose race had a result that one Redis cannot give.
+const LOST_RACE: i32 = 3;
 
-/// The use of one package.
-struct Script {
-    language: &'static str,
-    /// The path below the folder of all scripts.
-    path: PathBuf,
-    package: String,
-    purpose: String,
+/// The results of one package.
+struct Row {
+    /// The result of each of the runs, or `None` if the run does not apply to the package.
+    results: Vec<Option<Result<(), String>>>,
+    /// The latency that the distance adds to the package's operations.
+    latency: String,
 }
 
-/// Runs the scripts whose names contain one of the words, or all of them, and returns the table.
+/// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    for program in ["node", "npm", "python3"] {
-        if !answers_version(program, &[]) {
-            return Err(format!("{program}: missing"));
-        }
-    }
-    build_quipu(root)?;
-    let folder = root.join("target/clients");
-    install(root, &folder)?;
-    let scripts = scripts(&folder, words)?;
-    let both = thread::scope(|scope| {
-        let [one, two] = [1, 2].map(|sites| {
-            let (scripts, folder) = (&scripts, &folder);
-            scope.spawn(move || results(root, folder, scripts, sites))
-        });
-        [one, two].map(|thread| thread.join().unwrap_or_else(|_| Err("a thread has ended early".to_owned())))
-    });
-    let [one, two] = both;
+    let options = Options::parse(root, words)?;
+    let scripts = options.select(scripts::packages(root)?)?;
+    options.prepare(root, &scripts)?;
+    let rows = options.run_each(&scripts, |script| row(root, &options, script));
     let mut table = String::new();
-    let mut language = "";
-    for ((script, one), two) in scripts.iter().zip(one?).zip(two?) {
-        if script.language != language {
-            language = script.language;
-            let _ = write!(table, "\n| {language} | used for | one site | two sites |\n|---|---|---|---|\n");
+    let mut language = None;
+    for (script, row) in scripts.iter().zip(&rows) {
+        if language.replace(script.language) != Some(script.language) {
+            table += &heading(script.language.name(), &options);
         }
-        let _ = writeln!(table, "| {} | {} | {one} | {two} |", script.package, script.purpose);
-    }
-    Ok(table)
-}
-
-/// Copies the scripts, because Node looks for packages beside them, and installs what they need.
-pub(crate) fn install(root: &Path, folder: &Path) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("cannot copy the scripts: {error}");
-    for language in ["javascript", "python"] {
-        let to = folder.join(language);
-        fs::create_dir_all(&to).map_err(failed)?;
-        for entry in fs::read_dir(root.join(SCRIPTS).join(language)).map_err(failed)? {
-            let entry = entry.map_err(failed)?;
-            // Linters leave folders.
-            if entry.path().is_file() {
-                fs::copy(entry.path(), to.join(entry.file_name())).map_err(failed)?;
+        let _ = write!(table, "| {} | {} |", script.package, script.purpose);
+        for (run, result) in options.runs.iter().zip(&row.results) {
+            if *run != Run::Control {
+                table += if matches!(result, Some(Ok(()))) { " works |" } else { " fails |" };
             }
         }
+        let _ = writeln!(table, " {} | {} |", script.need.setting(), row.latency);
     }
-    let npm = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error"];
-    run(Command::new("npm").current_dir(folder.join("javascript")).args(npm))?;
-    if !uv(folder).exists() {
-        run(Command::new("python3").current_dir(folder).args(["-m", "venv", "tools"]))?;
-        run(Command::new(folder.join("tools/bin/pip")).args(["install", "--quiet", "uv"]))?;
-    }
-    Ok(())
+    let failures: Vec<_> = rows.into_iter().flat_map(|row| row.results).filter_map(|it| it?.err()).collect();
+    if failures.is_empty() { Ok(table) } else { Err(format!("{table}\n{}", failures.join("\n"))) }
 }
 
-/// The program that runs a Python script with the packages that its first lines name.
-fn uv(folder: &Path) -> PathBuf {
-    folder.join("tools/bin/uv")
+fn heading(language: &str, options: &Options) -> String {
+    let mut columns = vec![language.to_owned(), "used for".to_owned()];
+    columns.extend(options.runs.iter().filter_map(|run| match run {
+        Run::OneSite => Some("one site".to_owned()),
+        Run::Loopback => Some("two sites".to_owned()),
+        Run::Distant => Some(format!("at {} ms", options.round_trip_ms)),
+        Run::Control => None,
+    }));
+    columns.extend(["needed setting", "added round trips"].map(str::to_owned));
+    format!("\n| {} |\n{}|\n", columns.join(" | "), "|---".repeat(columns.len()))
 }
 
-/// Finds the scripts, in alphabetical order of their packages.
-fn scripts(folder: &Path, words: &[&str]) -> Result<Vec<Script>, String> {
-    let mut scripts = Vec::new();
-    for language in ["Python", "JavaScript"] {
-        let entries =
-            fs::read_dir(folder.join(language.to_lowercase())).map_err(|error| error.to_string())?;
-        let first = scripts.len();
-        for path in entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_file()) {
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if words.is_empty() || words.iter().any(|word| name.contains(word)) {
-                scripts.extend(read(path, language));
-            }
+fn row(root: &Path, options: &Options, script: &Script) -> Row {
+    let mut row = Row { results: Vec::new(), latency: String::new() };
+    for &run in &options.runs {
+        if run == Run::Control && (script.need == Need::Nothing || options.consistency.is_some()) {
+            row.results.push(None);
+            continue;
         }
-        scripts[first..].sort_by_key(|script| script.package.to_lowercase());
+        let name = format!("{} ({})", script.package, run.name());
+        let attempt = || try_script(root, options, script, run).map_err(|error| format!("{name}: {error}"));
+        // One lost race shows that the script can detect the fault. All other runs must pass at once.
+        let retries = if run == Run::Control { 2 } else { 0 };
+        let result = (0..retries).fold(attempt(), |result, _| result.or_else(|_| attempt()));
+        println!("{}", result.as_ref().map_or_else(String::clone, |_| format!("{name}: as expected")));
+        if let (Run::Distant, Ok(output)) = (run, &result) {
+            row.latency = round_trips(output, options.round_trip_ms);
+        }
+        row.results.push(Some(result.map(drop)));
     }
-    Ok(scripts)
+    row
 }
 
-/// Reads the first lines of a script. Returns `None` for other files.
-fn read(path: PathBuf, language: &'static str) -> Option<Script> {
-    let text = fs::read_to_string(&path).ok()?;
-    let marks = |line: &'_ str| line.trim_matches(|letter| "#/\" ".contains(letter)).to_owned();
-    let mut lines = text.lines().take_while(|line| line.starts_with(['#', '/', '"'])).map(marks);
-    let title = lines.find(|line| line.contains(": "))?;
-    let (package, purpose) = title.split_once(": ")?;
-    Some(Script { language, path, package: package.to_owned(), purpose: purpose.to_owned() })
-}
-
-/// Runs each script with new sites, and returns the results.
-fn results(root: &Path, folder: &Path, scripts: &[Script], sites: usize) -> Result<Vec<String>, String> {
-    let data = folder.join(format!("{sites}-sites"));
-    let _ = fs::remove_dir_all(&data);
-    fs::create_dir_all(&data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
-    let first = Site::start(root, &data, "paris", &[])?;
-    let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", first.port)];
-    let second = if sites > 1 { Some(Site::start(root, &data, "tokyo", &peer)?) } else { None };
-    let ports = [first.port, second.as_ref().map_or(first.port, |site| site.port)];
-    let mut results = Vec::new();
-    for script in scripts {
-        ask(ports[0], "FLUSHALL");
-        let result = match try_script(folder, script, ports, &data) {
-            Ok(()) => "works".to_owned(),
-            Err(log) => format!("fails: {}", log.display()),
-        };
-        println!("{sites}: {}: {result}", script.package);
-        results.push(result);
-    }
-    Ok(results)
-}
-
-/// Runs a script. Fails with the file that has its output.
-fn try_script(folder: &Path, script: &Script, ports: [u16; 2], data: &Path) -> Result<(), PathBuf> {
-    let name = script.path.file_name().unwrap_or_default();
-    let log = data.join(name).with_added_extension("log");
-    let mut command = command(folder, &script.path, PATIENCE);
-    let output = File::create(&log).and_then(|file| Ok((file.try_clone()?, file)));
-    let Ok((out, err)) = output else { return Err(log) };
-    let urls = ports.map(|port| format!("redis://127.0.0.1:{port}"));
-    command.env("REDIS_URL", &urls[0]).env("REDIS_URL2", &urls[1]);
-    let status = command.stdin(Stdio::null()).stdout(out).stderr(err).status();
-    if status.is_ok_and(|status| status.success()) { Ok(()) } else { Err(log) }
-}
-
-/// Returns the command that runs a script for at most so many seconds.
-pub(crate) fn command(folder: &Path, script: &Path, seconds: u32) -> Command {
-    let mut command = Command::new("timeout");
-    command.arg(seconds.to_string());
-    if script.extension().is_some_and(|ending| ending == "py") {
-        command.arg(uv(folder)).args(["run", "--quiet"]);
+/// Runs a script in a new cluster, and returns its output.
+fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String, String> {
+    let data = script.new_directory(root, run.name())?;
+    let configure = |home: &Site| match (&script.need, run) {
+        _ if options.consistency.is_some() => Ok(()),
+        (Need::Home, Run::Control) => home.set_mode("*", "LOCAL"),
+        (Need::DefaultEntry(prefix), Run::Control) => home.set_mode(prefix, "DECISIONS"),
+        (Need::Setting(_), Run::Control) => Ok(()),
+        (Need::Setting(words), _) => home.configure(&words.split(' ').collect::<Vec<_>>()),
+        _ => Ok(()),
+    };
+    let (site, pair);
+    let ports = if run == Run::OneSite {
+        site = Site::start(&options.program, &data, "paris", &options.of_first_site())?;
+        [site.port; 2]
     } else {
-        command.arg("node");
-    }
-    command.arg(script).current_dir(script.parent().unwrap_or(folder)).env_remove("VIRTUAL_ENV");
-    command
-}
-
-/// A running server.
-pub(crate) struct Site {
-    command: Command,
-    child: Child,
-    pub(crate) port: u16,
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        self.kill();
+        let round_trip_ms = if run == Run::Loopback { 0 } else { options.round_trip_ms };
+        pair = Pair::start(options, &data, round_trip_ms, configure)?;
+        pair.ports()
+    };
+    let log = data.join("output.log");
+    let status = script.start(root, &[], ports, &log, TIMEOUT)?.wait().map_err(|error| error.to_string())?;
+    match (run, status.code()) {
+        (Run::Control, Some(0)) => Err("passes without what it needs, so its race proves nothing".to_owned()),
+        (Run::Control, Some(LOST_RACE)) | (_, Some(0)) => Ok(fs::read_to_string(log).unwrap_or_default()),
+        _ => Err(format!("{status}; see {}", log.display())),
     }
 }
 
-impl Site {
-    /// Starts a server on a free port, and waits until it serves.
-    pub(crate) fn start(root: &Path, data: &Path, name: &str, options: &[String]) -> Result<Self, String> {
-        Self::start_as(&root.join(QUIPU), data, name, options)
-    }
-
-    /// Does the same with another build.
-    pub(crate) fn start_as(
-        program: &Path,
-        data: &Path,
-        name: &str,
-        options: &[String],
-    ) -> Result<Self, String> {
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let port = free.map_err(|error| format!("no free port: {error}"))?.port();
-        let mut command = Command::new(program);
-        command.args(["serve", "--site", name, "--port", &port.to_string(), "--data"]).arg(data.join(name));
-        command.args(options).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child =
-            command.spawn().map_err(|error| format!("cannot start {}: {error}", program.display()))?;
-        let site = Self { command, child, port };
-        site.wait()?;
-        Ok(site)
-    }
-
-    fn wait(&self) -> Result<(), String> {
-        for _ in 0..300 {
-            if ask(self.port, "PING").starts_with("+PONG") {
-                return Ok(());
-            }
-            thread::sleep(Duration::from_millis(100));
-        }
-        Err(format!("the server at port {} does not serve", self.port))
-    }
-
-    pub(crate) fn kill(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
-    /// Starts the server again after it was killed.
-    pub(crate) fn restart(&mut self) -> Result<(), String> {
-        self.child = self.command.spawn().map_err(|error| format!("cannot start {QUIPU}: {error}"))?;
-        self.wait()
-    }
-}
-
-/// Returns the first line of a reply, or an empty text if there is none.
-fn ask(port: u16, line: &str) -> String {
-    let mut reply = String::new();
-    if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)) {
-        let _ = stream.write_all(format!("{line}\r\n").as_bytes());
-        let _ = BufReader::new(stream).read_line(&mut reply);
-    }
-    reply
+/// Joins the measurements in a script's output, in whole round trips. A busy machine only adds time, so they are rounded
+/// down, unless they are just short of the next number.
+fn round_trips(output: &str, round_trip_ms: u64) -> String {
+    let mut measurements: Vec<_> = (output.lines())
+        .filter_map(|line| {
+            let (operation, ms) = line.strip_prefix("added latency of ")?.split_once(": ")?;
+            let count = ms.parse::<f64>().ok()? / round_trip_ms.max(1) as f64;
+            Some(format!("{operation}: {}", (count + 0.2).floor().max(0.0)))
+        })
+        .collect();
+    measurements.dedup();
+    measurements.join("; ")
 }
 
 #[cfg(test)]
@@ -240,13 +136,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_script_names_its_package_and_its_use() {
-        let scripts = scripts(&crate::root().join(SCRIPTS), &[]).unwrap();
+    fn the_manual_has_each_package_with_its_use_and_its_setting() {
+        let scripts = scripts::packages(&crate::root()).unwrap();
         let page = fs::read_to_string(crate::root().join("docs/server/compatibility.md")).unwrap();
-        for Script { package, purpose, .. } in &scripts {
-            assert!(page.contains(&format!("| {package} | {purpose} |")), "{package}: {purpose}");
+        for Script { package, purpose, need, .. } in &scripts {
+            let row = format!("| {package} | {purpose} | works | works | works | {} |", need.setting());
+            assert!(page.contains(&row), "{row}");
         }
-        let (tables, _) = page.split_once("\n## ").unwrap();
-        assert_eq!(scripts.len(), tables.matches("\n| ").count() - 2);
+        assert_eq!(scripts.len(), page.matches("| works | works |").count());
+    }
+
+    #[test]
+    fn latencies_are_read_from_the_output() {
+        let output = "a warning\nadded latency of get: -0.2\nadded latency of lock and unlock: 163.4\n";
+        assert_eq!(round_trips(output, 80), "get: 0; lock and unlock: 2");
     }
 }

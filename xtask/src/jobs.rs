@@ -1,25 +1,21 @@
-//! `cargo xtask jobs`: runs queues of popular packages at two sites, and checks that each job runs once although the link is
-//! cut and each site is killed.
+//! `cargo xtask jobs`: runs queues of popular packages at two distant sites, and checks that each job runs once although the
+//! link is cut and each site is killed.
 //!
-//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. `jobs_NAME work` runs a worker, and `jobs_NAME add FIRST
-//! COUNT` adds jobs. A job writes its number into the file `DONE`.
+//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. `jobs_NAME work SITE` runs a worker, and `jobs_NAME add
+//! FIRST COUNT` adds jobs. A job writes its number into the file `DONE`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::clients::{Site, command, install};
+use crate::clients::options::Options;
+use crate::clients::scripts::{self, Script};
+use crate::clients::sites::Pair;
 use crate::command::run_quietly;
-use crate::steps::build_quipu;
-
-#[expect(dead_code, clippy::unwrap_used, reason = "the file belongs to tests")]
-#[path = "../../crates/quipu/tests/serve/proxy.rs"]
-mod proxy;
-use proxy::Proxy;
 
 /// Jobs that are added at a time.
 const JOBS: usize = 40;
@@ -27,46 +23,41 @@ const JOBS: usize = 40;
 /// Longest time of one script, in seconds.
 const PATIENCE: u32 = 600;
 
-/// Most jobs that run again. Each killed site has a worker, which cannot confirm the job that it has in hand.
-const AGAIN: usize = 2;
+/// The number of killed sites. Each has a worker that cannot acknowledge its current job, which may then run twice.
+const KILLS: usize = 2;
+
+/// Queues that remove a job with `BRPOP`. They lose it if the reply never arrives, which can happen once for each killed site.
+const POPPING: [&str; 2] = ["celery", "sidekiq"];
 
 /// Longest time without another finished job. `rq` looks after a minute for jobs whose worker has gone.
 const PAUSE: Duration = Duration::from_mins(3);
 
-/// Runs the queues with these names, or all of them, and returns a table.
+/// Runs the selected queues, and returns a table.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    build_quipu(root)?;
-    let folder = root.join("target/clients");
-    install(root, &folder)?;
-    let mut table = "| queue | jobs | never run | run again |\n|---|---|---|---|\n".to_owned();
-    let (mut jobs, mut is_good) = (String::new(), true);
-    for script in scripts(&folder)? {
-        let name = script.file_stem().unwrap_or_default().to_string_lossy().replace("jobs_", "");
-        if !words.is_empty() && !words.contains(&name.as_str()) {
-            continue;
-        }
-        let Count { all, missing, again } = Trial::new(root, &folder, script)?.run()?;
-        is_good &= missing.is_empty() && again.len() <= AGAIN;
-        let _ = writeln!(table, "| {name} | {all} | {} | {} |", missing.len(), again.len());
-        if missing.len() + again.len() > 0 {
-            let _ = writeln!(jobs, "{name}: never run {missing:?}, run again {again:?}");
+    let options = Options::parse(root, words)?;
+    let scripts = options.select(scripts::queues(root)?)?;
+    options.prepare(root, &scripts)?;
+    let counts = options.run_each(&scripts, |script| Trial::new(root, &options, script)?.run());
+    let mut table = "| queue | jobs | lost | run twice |\n|---|---|---|---|\n".to_owned();
+    let (mut notes, mut is_good) = (String::new(), true);
+    for (Script { package, .. }, count) in scripts.iter().zip(counts) {
+        match count {
+            Ok(Count { all, missing, again }) => {
+                let may_lose = if POPPING.contains(&package.as_str()) { KILLS } else { 0 };
+                is_good &= missing.len() <= may_lose && again.len() <= KILLS;
+                let _ = writeln!(table, "| {package} | {all} | {} | {} |", missing.len(), again.len());
+                if missing.len() + again.len() > 0 {
+                    let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {again:?}");
+                }
+            }
+            Err(error) => {
+                is_good = false;
+                let _ = writeln!(notes, "{package}: {error}");
+            }
         }
     }
-    table += &jobs;
+    table += &notes;
     if is_good { Ok(table) } else { Err(table) }
-}
-
-fn scripts(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut scripts = Vec::new();
-    for language in ["python", "javascript"] {
-        let entries = fs::read_dir(folder.join(language)).map_err(|error| error.to_string())?;
-        let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
-        let is_queue =
-            |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("jobs_"));
-        scripts.extend(paths.filter(is_queue));
-    }
-    scripts.sort();
-    Ok(scripts)
 }
 
 /// The jobs that did not run once.
@@ -77,44 +68,32 @@ struct Count {
 }
 
 /// Two linked sites, and a worker at each.
-struct Trial {
-    folder: PathBuf,
-    script: PathBuf,
+struct Trial<'a> {
+    root: &'a Path,
+    script: &'a Script,
     data: PathBuf,
-    proxies: [Proxy; 2],
-    sites: [Site; 2],
+    pair: Pair,
     workers: Vec<Child>,
     added: usize,
 }
 
-impl Drop for Trial {
+impl Drop for Trial<'_> {
     fn drop(&mut self) {
         for worker in &mut self.workers {
             // `timeout` passes the signal on.
-            let _ = run_quietly(std::process::Command::new("kill").arg(worker.id().to_string()), &[0, 1]);
+            let _ = run_quietly(Command::new("kill").arg(worker.id().to_string()), &[0, 1]);
             let _ = worker.wait();
         }
     }
 }
 
-impl Trial {
-    fn new(root: &Path, folder: &Path, script: PathBuf) -> Result<Self, String> {
-        let data = folder.join("jobs").join(script.file_stem().unwrap_or_default());
-        let _ = fs::remove_dir_all(&data);
-        fs::create_dir_all(&data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
-        let proxies = [Proxy::start(), Proxy::start()];
-        let address = |proxy: &Proxy| format!("127.0.0.1:{}", proxy.port);
-        let announce = |proxy| ["--announce".to_owned(), address(proxy)];
-        let paris = Site::start(root, &data, "paris", &announce(&proxies[0]))?;
-        proxies[0].lead_to(paris.port);
-        let peer = ["--peer".to_owned(), address(&proxies[0])];
-        let tokyo = Site::start(root, &data, "tokyo", &[announce(&proxies[1]), peer].concat())?;
-        proxies[1].lead_to(tokyo.port);
-        let sites = [paris, tokyo];
-        let mut trial =
-            Self { folder: folder.to_owned(), script, data, proxies, sites, workers: Vec::new(), added: 0 };
+impl<'a> Trial<'a> {
+    fn new(root: &'a Path, options: &Options, script: &'a Script) -> Result<Self, String> {
+        let data = script.new_directory(root, "faults")?;
+        let pair = Pair::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
+        let mut trial = Self { root, script, data, pair, workers: Vec::new(), added: 0 };
         for site in 0..2 {
-            let worker = trial.start(site, &["work"])?;
+            let worker = trial.start_worker(site)?;
             trial.workers.push(worker);
         }
         Ok(trial)
@@ -123,15 +102,11 @@ impl Trial {
     /// Starts the script at a site.
     fn start(&self, site: usize, words: &[&str]) -> Result<Child, String> {
         let log = self.data.join(format!("{}{site}.log", words[0]));
-        let output = OpenOptions::new().create(true).append(true).open(&log);
-        let output = output.and_then(|file| Ok((file.try_clone()?, file)));
-        let (out, err) = output.map_err(|error| format!("cannot write {}: {error}", log.display()))?;
-        let url = format!("redis://127.0.0.1:{}", self.sites[site].port);
-        let mut command = command(&self.folder, &self.script, PATIENCE);
-        command.args(words).env("DONE", self.data.join("done")).env("SITE", site.to_string());
-        command.envs(["REDIS_URL", "REDIS_URL2"].map(|name| (name, &url)));
-        command.stdin(Stdio::null()).stdout(out).stderr(err);
-        command.spawn().map_err(|error| format!("cannot start {}: {error}", self.script.display()))
+        self.script.start(self.root, words, [self.pair.ports()[site]; 2], &log, PATIENCE)
+    }
+
+    fn start_worker(&self, site: usize) -> Result<Child, String> {
+        self.start(site, &["work", &site.to_string()])
     }
 
     /// Begins to add jobs at a site.
@@ -172,7 +147,7 @@ impl Trial {
     fn tend(&mut self) -> Result<(), String> {
         for site in 0..self.workers.len() {
             if !matches!(self.workers[site].try_wait(), Ok(None)) {
-                self.workers[site] = self.start(site, &["work"])?;
+                self.workers[site] = self.start_worker(site)?;
             }
         }
         Ok(())
@@ -195,24 +170,19 @@ impl Trial {
     }
 
     fn run(mut self) -> Result<Count, String> {
-        File::create(self.data.join("done"))
-            .map_err(|error| format!("cannot write the finished jobs: {error}"))?;
-        for site in [0, 1] {
-            self.add(site)?;
-        }
+        let adding = [self.begin_to_add(0)?, self.begin_to_add(1)?];
+        adding.into_iter().try_for_each(|adding| self.finish(adding))?;
         self.wait(0.2)?;
-        self.proxies.iter().for_each(Proxy::cut);
         // Queues that add jobs with a script wait for the home.
         let adding = [self.begin_to_add(0)?, self.begin_to_add(1)?];
-        thread::sleep(Duration::from_secs(3));
-        self.proxies.iter().for_each(Proxy::heal);
+        self.pair.partition(Duration::from_secs(3));
         adding.into_iter().try_for_each(|adding| self.finish(adding))?;
         for site in [1, 0] {
             self.add(1 - site)?;
             self.wait(0.7)?;
-            self.sites[site].kill();
+            self.pair.sites[site].kill();
             thread::sleep(Duration::from_secs(1));
-            self.sites[site].restart()?;
+            self.pair.sites[site].restart()?;
         }
         self.wait(1.0)?;
         // A job that runs again does so soon.

@@ -89,11 +89,12 @@ Chores:
   engines         Start PostgreSQL, Redis, etcd and NATS, and run the suite of quipu-engines on each; installs missing
                   programs. `engines --report` measures them and writes docs/compare/engines.md (minutes, on a quiet
                   machine)
-  clients [NAME]...
-                  Run popular Python and JavaScript packages that use Redis with `quipu serve`, and print the table of
-                  docs/server/compatibility.md; NAME selects scripts by a part of their name. All of them take 10 to 20 minutes
+  clients [NAME]... [--runs one-site,loopback,distant,control]
+                  Race popular Python, JavaScript, Ruby and PHP packages at two sites of `quipu serve`, and print the tables
+                  of docs/server/compatibility.md; installs missing packages. NAME selects scripts by a part of their path
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
-                  each job runs once (5 minutes)
+                  each job runs once. Both chores take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
+                  `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)
   dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's folder;
                   `dist --try` also installs the package in a fresh Debian, and starts the server there
   record          Record what the last commit offers and stores, so that later commits keep it: once for each release

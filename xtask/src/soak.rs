@@ -9,7 +9,8 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::clients::{Site, command, install};
+use crate::clients::scripts::{Language, TARGET, install};
+use crate::clients::sites::Site;
 use crate::steps::build_release;
 
 const SECONDS: u32 = 600;
@@ -45,14 +46,14 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let seconds = std::env::var("QUIPU_SOAK_SECONDS").map_or(Ok(SECONDS), |text| text.parse());
     let seconds = seconds.map_err(|error| format!("QUIPU_SOAK_SECONDS: {error}"))?;
     build_release(root)?;
-    let (scripts, data) = (root.join("target/clients"), root.join("target/clients/soak"));
-    install(root, &scripts)?;
+    let data = root.join(TARGET).join("soak");
+    install(root, &[Language::JavaScript])?;
     let _ = fs::remove_dir_all(&data);
     let program = root.join("target/release/quipu");
-    let paris = Site::start_as(&program, &data, "paris", &[])?;
+    let paris = Site::start(&program, &data, "paris", &[])?;
     let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", paris.port)];
-    let tokyo = Site::start_as(&program, &data, "tokyo", &peer)?;
-    let mut load = command(&scripts, &scripts.join("javascript/soak.js"), seconds + 60);
+    let tokyo = Site::start(&program, &data, "tokyo", &peer)?;
+    let mut load = Language::JavaScript.command(root, "javascript/soak.js", seconds + 60);
     for (name, site) in [("REDIS_URL", &paris), ("REDIS_URL2", &tokyo)] {
         load.env(name, format!("redis://127.0.0.1:{}", site.port));
     }

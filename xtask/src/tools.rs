@@ -106,6 +106,20 @@ impl Plan {
         self
     }
 
+    /// Adds those of the Debian packages that are missing. Without dpkg, the user provides their equivalents.
+    pub(crate) fn with_packages(mut self, packages: &'static str) -> Self {
+        for package in packages.split(' ') {
+            let mut query = Command::new("dpkg-query");
+            query.args(["--show", "--showformat=${db:Status-Status}", package]);
+            let is_missing =
+                run_quietly(&mut query, &[0, 1]).is_ok_and(|status| status.printed != "installed");
+            if is_missing && !self.installed.contains(&package) {
+                self.installed.push(package);
+            }
+        }
+        self
+    }
+
     /// Adds what a later step will download, so that one question covers everything.
     pub(crate) fn with_downloads(mut self, downloads: Vec<String>) -> Self {
         self.downloads.extend(downloads);

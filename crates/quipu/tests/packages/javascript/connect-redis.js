@@ -5,6 +5,7 @@ import { RedisStore } from "connect-redis";
 import express from "express";
 import session from "express-session";
 import { createClient } from "redis";
+import { raceCache } from "./races.js";
 import { URL1, URL2, done, until } from "./sites.js";
 
 /**
@@ -22,6 +23,11 @@ async function application(url) {
     visits.visits = (visits.visits ?? 0) + 1;
     response.send(String(visits.visits));
   });
+  app.get("/name", (request, response) => {
+    const user = /** @type {{ name?: unknown }} */ (request.session);
+    user.name = request.query.name ?? user.name;
+    response.send(user.name);
+  });
   return new Promise((resolve) => {
     const server = app.listen(0, "127.0.0.1", () => {
       const address = /** @type {import("node:net").AddressInfo} */ (server.address());
@@ -35,4 +41,10 @@ const first = await fetch(one);
 const cookie = (first.headers.get("set-cookie") ?? "").split(";")[0];
 assert.equal(await first.text(), "1");
 await until(async () => Number(await (await fetch(other, { headers: { cookie } })).text()) > 1);
+/** @type {(site: number, query: string) => Promise<string>} */
+const visit = async (site, query) => (await fetch(`${[one, other][site]}/name${query}`, { headers: { cookie } })).text();
+await raceCache(
+  (site, value) => visit(site, `?name=${value}`),
+  (site) => visit(site, ""),
+);
 done();

@@ -16,14 +16,14 @@ await redis.connect();
 const http = createServer();
 const server = new Server(http, { adapter: createAdapter(redis) });
 if (role === "work") {
-  server.on("connection", (socket) => socket.join(`room${process.env.SITE}`));
+  server.on("connection", (socket) => socket.join(`room${process.argv[3]}`));
   http.listen(0, "127.0.0.1", () => {
     const address = /** @type {import("node:net").AddressInfo} */ (http.address());
     io(`http://127.0.0.1:${address.port}`).on("job", note);
   });
 } else {
-  // Clients get only what is sent after they have come.
-  if (first === "0") await until(async () => (await server.fetchSockets().catch(() => [])).length === 2);
+  // Clients get only what is sent after they have come, so the first producer of each site waits.
+  if (Number(first) <= Number(count)) await until(async () => (await server.fetchSockets().catch(() => [])).length === 2);
   for (let number = Number(first); number < Number(first) + Number(count); number++) {
     server.to(`room${number % 2}`).emit("job", number);
   }

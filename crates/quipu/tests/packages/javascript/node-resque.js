@@ -1,21 +1,19 @@
 // node-resque: jobs
+// Needs: the home
 // @ts-check
-import assert from "node:assert/strict";
 import { Queue, Worker } from "node-resque";
+import { job, raceJobs, together } from "./races.js";
 import { PORT1, PORT2, done } from "./sites.js";
 
-const [one, other] = [PORT1, PORT2].map((port) => ({ pkg: "ioredis", host: "127.0.0.1", port, database: 0 }));
-const jobs = { add: { perform: async (/** @type {number} */ a, /** @type {number} */ b) => a + b } };
-const queue = new Queue({ connection: one }, jobs);
-const worker = new Worker({ connection: other, queues: ["math"], timeout: 100 }, jobs);
-const result = new Promise((resolve, reject) => {
-  worker.on("success", (_queue, _job, value) => resolve(value));
-  worker.on("error", reject);
-  queue.on("error", reject);
+const queues = await together(async (site) => {
+  const connection = { pkg: "ioredis", host: "127.0.0.1", port: [PORT1, PORT2][site], database: 0 };
+  const jobs = { job: { perform: (/** @type {string} */ name) => job(name, site) } };
+  const worker = new Worker({ connection, name: `site${site}`, queues: ["jobs"], timeout: 100 }, jobs);
+  await worker.connect();
+  void worker.start();
+  const queue = new Queue({ connection }, jobs);
+  await queue.connect();
+  return queue;
 });
-await queue.connect();
-await worker.connect();
-await queue.enqueue("math", "add", [1, 2]);
-void worker.start();
-assert.equal(await result, 3);
+await raceJobs((site, name) => queues[site].enqueue("jobs", "job", [name]));
 done();

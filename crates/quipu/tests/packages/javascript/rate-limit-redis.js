@@ -1,10 +1,11 @@
 // rate-limit-redis: limits of express-rate-limit
+// Needs: the home
 // @ts-check
-import assert from "node:assert/strict";
 import { rateLimit } from "express-rate-limit";
 import express from "express";
 import { RedisStore } from "rate-limit-redis";
 import { createClient } from "redis";
+import { LIMIT, raceLimit } from "./races.js";
 import { URL1, URL2, done } from "./sites.js";
 
 /**
@@ -16,7 +17,7 @@ async function application(url) {
   const client = await createClient({ url }).connect();
   const app = express();
   const store = new RedisStore({ sendCommand: (...words) => client.sendCommand(words) });
-  app.use(rateLimit({ windowMs: 60_000, limit: 4, store }));
+  app.use(rateLimit({ windowMs: 60_000, limit: LIMIT, store }));
   app.get("/", (_, response) => void response.send("hello"));
   return new Promise((resolve) => {
     const server = app.listen(0, "127.0.0.1", () => {
@@ -26,8 +27,6 @@ async function application(url) {
   });
 }
 
-const [one, other] = [await application(URL1), await application(URL2)];
-const replies = [];
-for (const address of [one, other, one, other, one, other]) replies.push((await fetch(address)).status);
-assert.deepEqual(replies, [200, 200, 200, 200, 429, 429]);
+const addresses = [await application(URL1), await application(URL2)];
+await raceLimit(async (site) => (await fetch(addresses[site])).ok);
 done();

@@ -1,27 +1,25 @@
 // rate-limiter-flexible: limits, penalties
+// Needs: the home
 // @ts-check
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
+import { LIMIT, raceLimit } from "./races.js";
 import { URL1, URL2, done } from "./sites.js";
 
-const [one, other] = [URL1, URL2].map(
-  (url) => new RateLimiterRedis({ storeClient: new Redis(url), points: 4, duration: 20 }),
+const limiters = [URL1, URL2].map(
+  (url) => new RateLimiterRedis({ storeClient: new Redis(url), points: LIMIT, duration: 60 }),
 );
-const passed = [];
-for (const limiter of [one, other, one, other, one]) {
-  passed.push(
-    await limiter.consume("me").then(
-      () => true,
-      (reason) => {
-        if (reason instanceof Error) throw reason;
-        return false;
-      },
-    ),
-  );
-}
-assert.deepEqual(passed, [true, true, true, true, false]);
-await one.penalty("me", 1);
-assert.equal((await one.get("me"))?.consumedPoints, 6);
-assert(await one.delete("me"));
+await raceLimit((site) =>
+  limiters[site].consume("me").then(
+    () => true,
+    (reason) => {
+      if (reason instanceof Error) throw reason;
+      return false;
+    },
+  ),
+);
+await limiters[1].penalty("you", 2);
+assert.equal((await limiters[0].get("you"))?.consumedPoints, 2);
+assert(await limiters[0].delete("you"));
 done();

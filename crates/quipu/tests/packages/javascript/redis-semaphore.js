@@ -1,17 +1,20 @@
 // redis-semaphore: mutexes, semaphores
+// Needs: the home
 // @ts-check
-import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { Mutex, Semaphore } from "redis-semaphore";
+import { LIMIT, check, raceLock, together } from "./races.js";
 import { URL1, URL2, done } from "./sites.js";
 
-const [one, other] = [new Redis(URL1), new Redis(URL2)];
-const [mutex, rival] = [one, other].map((client) => new Mutex(client, "mutex", { acquireTimeout: 500 }));
-await mutex.acquire();
-await assert.rejects(rival.acquire());
-await mutex.release();
-await rival.acquire();
-await rival.release();
-const places = [one, other, one].map((client) => new Semaphore(client, "places", 2, { acquireTimeout: 500 }));
-assert.deepEqual([await places[0].tryAcquire(), await places[1].tryAcquire(), await places[2].tryAcquire()], [true, true, false]);
+const clients = [new Redis(URL1), new Redis(URL2)];
+const once = { acquireAttemptsLimit: 1, refreshInterval: 0, lockTimeout: 60_000 };
+const mutexes = clients.map((client) => new Mutex(client, "mutex", once));
+await raceLock(
+  (site) => mutexes[site].tryAcquire(),
+  (site) => mutexes[site].release(),
+);
+const permits = await together((site) =>
+  Promise.all(Array.from({ length: LIMIT }, () => new Semaphore(clients[site], "permits", LIMIT, once).tryAcquire())),
+);
+check(permits.flat().filter(Boolean).length, LIMIT, "permits of the semaphore");
 done();

@@ -1,7 +1,9 @@
 // redis: hashes, transactions, functions, messages, a cache in the client
+// Needs: the home
 // @ts-check
 import assert from "node:assert/strict";
 import { createClient } from "redis";
+import { raceCache, raceLock } from "./races.js";
 import { URL1, URL2, done, until } from "./sites.js";
 
 const one = await createClient({ url: URL1 }).connect();
@@ -30,4 +32,13 @@ const cached = await createClient({ url: URL2, RESP: 3, clientSideCache: { ttl: 
 assert.equal(await cached.get("key"), "value");
 await one.set("key", "new");
 await until(async () => (await cached.get("key")) === "new");
+const caches = [one, other];
+await raceCache(
+  (site, value) => caches[site].set("raced", value),
+  (site) => caches[site].get("raced"),
+);
+await raceLock(
+  (site) => caches[site].set("lock", site, { condition: "NX" }),
+  (site) => caches[site].del("lock"),
+);
 done();

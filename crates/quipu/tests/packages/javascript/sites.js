@@ -13,7 +13,7 @@ export const [PORT1, PORT2] = [URL1, URL2].map((url) => Number(new URL(url).port
  * @param {() => unknown} condition
  */
 export async function until(condition) {
-  const end = Date.now() + 10_000;
+  const end = Date.now() + 60_000;
   while (!(await condition())) {
     assert(Date.now() < end, "the other site has not received the change");
     await sleep(20);

@@ -1,11 +1,11 @@
 // @socket.io/redis-adapter: rooms of several servers
 // @ts-check
-import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { createAdapter } from "@socket.io/redis-adapter";
 import { createClient } from "redis";
 import { Server } from "socket.io";
 import { io } from "socket.io-client";
+import { measure, raceMessages } from "./races.js";
 import { URL1, URL2, done, until } from "./sites.js";
 
 /**
@@ -23,10 +23,13 @@ async function start(url) {
   return [server, /** @type {import("node:net").AddressInfo} */ (http.address()).port];
 }
 
-const [[server], [, port]] = [await start(URL1), await start(URL2)];
-const client = io(`http://127.0.0.1:${port}`);
-const received = new Promise((resolve) => client.on("hello", resolve));
-await until(async () => (await server.fetchSockets().catch(() => [])).length === 1);
-server.to("room").emit("hello", "world");
-assert.equal(await received, "world");
+const sites = [await start(URL1), await start(URL2)];
+/** @type {string[][]} */
+const received = [[], []];
+for (const [site, [, port]] of sites.entries()) {
+  io(`http://127.0.0.1:${port}`).on("chat", (message) => received[site].push(message));
+}
+for (const [server] of sites) await until(async () => (await server.fetchSockets().catch(() => [])).length === 2);
+await raceMessages(async (site, message) => sites[site][0].to("room").emit("chat", message), received);
+await measure("emit", async (site) => sites[site][0].to("room").emit("chat", "message"));
 done();

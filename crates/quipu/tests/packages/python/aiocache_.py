@@ -2,41 +2,40 @@
 # dependencies = ["aiocache[redis]==0.12.3"]
 # ///
 """aiocache: cache, decorators, locks"""
-
-import asyncio
+# Needs: the home
 
 from aiocache import Cache, cached
 from aiocache.lock import RedLock
 
-from sites import OTHER_PORT, PORT
+from races import PORTS, race_cache, race_lock, wait
+
+calls: list[int] = []
 
 
-@cached(ttl=10, cache=Cache.REDIS, key="cached", port=PORT)
+@cached(ttl=60, cache=Cache.REDIS, key="cached", port=PORTS[1])
 async def slow() -> str:
     """Is called once."""
-    slow_calls.append(1)
+    calls.append(1)
     return "value"
 
 
-slow_calls: list[int] = []
+async def add(site: int) -> bool:
+    """Writes a key unless it exists, as `RedLock` does."""
+    try:
+        return await caches[site].add("once", site, ttl=30)
+    except ValueError:
+        return False
 
 
-async def main() -> None:
-    """Uses both sites."""
-    one, other = (Cache(Cache.REDIS, endpoint="127.0.0.1", port=port, namespace="main") for port in (PORT, OTHER_PORT))
-    await one.set("key", "value")
-    for _ in range(500):
-        if await other.get("key") == "value":
-            break
-        await asyncio.sleep(0.02)
-    else:
-        raise AssertionError("the other site has not received the change")
-    assert await one.increment("n", 2) == 2
-    async with RedLock(one, "resource", lease=5):
+async def use_lock() -> None:
+    """Takes and releases a lock."""
+    async with RedLock(caches[1], "resource", lease=5):
         pass
-    assert await slow() == await slow() == "value" and len(slow_calls) == 1
-    await one.close()
-    await other.close()
 
 
-asyncio.run(main())
+caches = [Cache(Cache.REDIS, endpoint="127.0.0.1", port=port, namespace="main") for port in PORTS]
+assert wait(slow()) == wait(slow()) == "value" and len(calls) == 1
+assert wait(caches[1].increment("n", 2)) == 2
+wait(use_lock())
+race_cache(lambda site, value: wait(caches[site].set("key", value)), lambda site: wait(caches[site].get("key")))
+race_lock(lambda site: wait(add(site)), lambda site: wait(caches[site].delete("once")))

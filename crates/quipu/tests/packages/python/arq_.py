@@ -2,29 +2,39 @@
 # dependencies = ["arq==0.28.0"]
 # ///
 """arq: jobs"""
+# Needs: the home
 
 import asyncio
 from typing import Any
 
 from arq import Worker, create_pool, func
 from arq.connections import RedisSettings
+from arq.jobs import Job
 
-from sites import OTHER, URL
-
-
-async def add(_: dict[Any, Any], one: int, other: int) -> int:
-    """Returns the sum."""
-    return one + other
+from races import IS_WORKER, SITE, URLS, check, job, race_jobs, together, wait, workers
+from sites import until
 
 
-async def main() -> None:
-    """Runs a worker at the other site."""
-    pool = await create_pool(RedisSettings.from_dsn(URL))
-    job = await pool.enqueue_job("add", 1, 2)
-    assert job is not None
-    worker = Worker([func(add)], burst=True, redis_settings=RedisSettings.from_dsn(OTHER), handle_signals=False)
-    await worker.async_run()
-    assert await job.result(timeout=10) == 3
+async def run(_: dict[Any, Any], name: str) -> str:
+    """Runs a job."""
+    return await asyncio.to_thread(job, name)
 
 
-asyncio.run(main())
+def enqueue(site: int, name: str) -> None:
+    """Adds a job and keeps its handle."""
+    handles[name] = wait(pools[site].enqueue_job("run", name))
+
+
+settings = [RedisSettings.from_dsn(url) for url in URLS]
+handles: dict[str, Job] = {}
+if IS_WORKER:
+    Worker([func(run, name="run")], redis_settings=settings[SITE], max_jobs=1, poll_delay=0.05).run()
+pools = [wait(create_pool(site)) for site in settings]
+with workers():
+    race_jobs(enqueue)
+    for name, handle in handles.items():
+        until(lambda handle=handle: wait(handle.result_info()))
+        result = wait(handle.result_info()).result
+        check(result == name, f"{name} has the result {result!r}")
+    unique = together(lambda site: wait(pools[site].enqueue_job("run", "unique", _job_id="unique")))
+    check(unique.count(None) == 1, f"jobs with one ID: {unique}")

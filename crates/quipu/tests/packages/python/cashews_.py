@@ -2,33 +2,24 @@
 # dependencies = ["cashews[redis]==7.6.0"]
 # ///
 """cashews: cache, locks"""
-
-import asyncio
+# Needs: the home
 
 from cashews import Cache
 
-from sites import OTHER, URL
+from races import URLS, race_cache, race_lock, wait
 
-
-async def main() -> None:
-    """Uses both sites."""
-    one, other = Cache(), Cache()
-    one.setup(URL)
-    other.setup(OTHER)
-    await one.set("key", {"a": 1}, expire="10m")
-    for _ in range(500):
-        if await other.get("key") == {"a": 1}:
-            break
-        await asyncio.sleep(0.02)
-    else:
-        raise AssertionError("the other site has not received the change")
-    assert await one.incr("n") == 1
-    async with one.lock("lock", expire=10):
-        assert not await other.set_lock("lock", "rival", expire=10)
-    await one.delete_match("k*")
-    assert await one.get("key") is None
-    await one.close()
-    await other.close()
-
-
-asyncio.run(main())
+caches = [Cache(), Cache()]
+for cache, url in zip(caches, URLS, strict=True):
+    cache.setup(url)
+    wait(cache.init())
+race_cache(
+    lambda site, value: wait(caches[site].set("key", value, expire="10m")),
+    lambda site: wait(caches[site].get("key")),
+)
+race_lock(
+    lambda site: wait(caches[site].set_lock("lock", f"site{site}", expire=30)),
+    lambda site: wait(caches[site].unlock("lock", f"site{site}")),
+)
+assert wait(caches[0].incr("n")) == 1
+wait(caches[0].delete_match("k*"))
+assert wait(caches[0].get("key")) is None

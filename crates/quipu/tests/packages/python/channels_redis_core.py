@@ -7,17 +7,23 @@ import asyncio
 
 from channels_redis.core import RedisChannelLayer
 
-from sites import OTHER, URL
+from races import SITES, URLS, race_messages, wait
+
+layers = [RedisChannelLayer(hosts=[url]) for url in URLS]
+received: list[list[str]] = [[], []]
 
 
-async def main() -> None:
-    """Sends a message to a channel from the other site."""
-    one, other = (RedisChannelLayer(hosts=[url]) for url in (URL, OTHER))
-    channel = await one.new_channel()
-    await one.group_add("room", channel)
-    await other.group_send("room", {"type": "hello"})
-    message = await asyncio.wait_for(one.receive(channel), 10)
-    assert message["type"] == "hello"
+async def join(site: int) -> asyncio.Task[None]:
+    """Adds a channel to the group, and collects its messages."""
+    channel = await layers[site].new_channel()
+    await layers[site].group_add("room", channel)
+
+    async def collect() -> None:
+        while True:
+            received[site].append((await layers[site].receive(channel))["text"])
+
+    return asyncio.create_task(collect())
 
 
-asyncio.run(main())
+collectors = [wait(join(site)) for site in SITES]
+race_messages(lambda site, text: wait(layers[site].group_send("room", {"type": "chat", "text": text})), received)

@@ -2,12 +2,14 @@
 # dependencies = ["Django==5.2.20", "redis==8.2.1"]
 # ///
 """Django: its own cache and sessions"""
+# Needs: the home
 
 from importlib import import_module
 
 import django
 from django.conf import settings
 
+from races import race_cache, race_lock
 from sites import OTHER, URL, until
 
 backend = "django.core.cache.backends.redis.RedisCache"
@@ -37,3 +39,7 @@ session = import_module(settings.SESSION_ENGINE).SessionStore()
 session["user"] = 7
 session.create()
 assert type(session)(session.session_key)["user"] == 7
+
+both = (one, other)
+race_cache(lambda site, value: both[site].set("raced", value), lambda site: both[site].get("raced"))
+race_lock(lambda site: both[site].add("lock", site), lambda site: both[site].delete("lock"))

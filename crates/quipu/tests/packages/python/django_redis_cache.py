@@ -2,10 +2,12 @@
 # dependencies = ["django-redis==7.0.0"]
 # ///
 """django-redis: cache, counters, locks, deletion by pattern"""
+# Needs: the home
 
 import django
 from django.conf import settings
 
+from races import race_cache, race_lock
 from sites import OTHER, URL, until
 
 backend = "django_redis.cache.RedisCache"
@@ -25,8 +27,11 @@ until(lambda: other.get("sum") == 0)
 for cache in (one, other):
     cache.incr("sum")
 until(lambda: one.get("sum") == other.get("sum") == 2)
-with one.lock("somekey"):
-    assert not other.lock("somekey").acquire(blocking=False)
 assert set(one.iter_keys("f*")) == {"foo"}
 assert one.delete_pattern("*") >= 2
 until(lambda: other.get("foo") is None)
+
+both = (one, other)
+race_cache(lambda site, value: both[site].set("raced", value), lambda site: both[site].get("raced"))
+locks = [cache.lock("lock", thread_local=False) for cache in both]
+race_lock(lambda site: locks[site].acquire(blocking=False), lambda site: locks[site].release())

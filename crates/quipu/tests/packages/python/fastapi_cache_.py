@@ -11,6 +11,7 @@ from fastapi_cache.decorator import cache
 from redis import Redis
 from redis import asyncio as aioredis
 
+from races import URLS, race_cache, wait
 from sites import OTHER, URL, until
 
 app = FastAPI()
@@ -30,3 +31,6 @@ with TestClient(app) as client:
     assert client.get("/").json() == client.get("/").json() == {"hello": "world"}
 assert len(calls) == 1
 until(lambda: Redis.from_url(OTHER).keys("fastapi-cache*"))
+
+backends = [RedisBackend(aioredis.from_url(url, decode_responses=True)) for url in URLS]
+race_cache(lambda site, value: wait(backends[site].set("key", value, 60)), lambda site: wait(backends[site].get("key")))

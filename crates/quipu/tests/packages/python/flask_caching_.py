@@ -6,6 +6,7 @@
 from flask import Flask
 from flask_caching import Cache
 
+from races import race_cache
 from sites import OTHER, URL, until
 
 calls: list[int] = []
@@ -32,3 +33,6 @@ assert other.test_client().get("/").text == "hello" and len(calls) == 1
 assert cache.set_many({"a": 1, "b": 2}) and cache.get_many("a", "b") == [1, 2]
 assert cache.clear()
 until(lambda: other_cache.get("a") is None)
+
+caches = (cache, other_cache)
+race_cache(lambda site, value: caches[site].set("raced", value), lambda site: caches[site].get("raced"))

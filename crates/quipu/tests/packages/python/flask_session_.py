@@ -7,6 +7,7 @@ import redis
 from flask import Flask, session
 from flask_session import Session
 
+from races import race_cache
 from sites import OTHER, URL, until
 
 
@@ -31,3 +32,6 @@ cookie = one.get_cookie("session")
 assert cookie is not None
 other.set_cookie("session", cookie.value)
 until(lambda: other.get("/get/").text == "hello")
+
+clients = (one, other)
+race_cache(lambda site, value: clients[site].get(f"/set/{value}"), lambda site: clients[site].get("/get/").text)

@@ -2,15 +2,18 @@
 # dependencies = ["kombu[redis]==5.7.0"]
 # ///
 """kombu: queues of messages"""
+# Needs: the home
 
 from kombu import Connection
 
-from sites import OTHER, URL
+from races import IS_WORKER, SITE, URLS, job, race_jobs, workers
 
-with Connection(URL) as one, Connection(OTHER) as other:
-    queue = one.SimpleQueue("queue")
-    queue.put("hello")
-    message = other.SimpleQueue("queue").get(block=True, timeout=10)
-    assert message.payload == "hello"
-    message.ack()
-    queue.close()
+queues = [Connection(url).SimpleQueue("queue") for url in URLS]
+if IS_WORKER:
+    queues[SITE].consumer.qos(prefetch_count=1)
+    while True:
+        message = queues[SITE].get()
+        job(message.payload)
+        message.ack()
+with workers():
+    race_jobs(lambda site, name: queues[site].put(name))

@@ -2,14 +2,17 @@
 # dependencies = ["limits[redis]==5.8.0"]
 # ///
 """limits: fixed and sliding windows"""
+# Needs: the home
 
 from limits import parse, storage, strategies
 
-from sites import OTHER, URL
+from races import LIMIT, URLS, race_limit
 
-for strategy in (strategies.FixedWindowRateLimiter, strategies.SlidingWindowCounterRateLimiter):
-    one, other = (strategy(storage.storage_from_string(url)) for url in (URL, OTHER))
-    limit = parse("4/minute")
-    hits = [limiter.hit(limit, strategy.__name__) for limiter in (one, other, one, other, one)]
-    assert hits == [True] * 4 + [False], hits
-    one.clear(limit, strategy.__name__)
+limit = parse(f"{LIMIT}/day")
+limiters = [strategies.FixedWindowRateLimiter(storage.storage_from_string(url)) for url in URLS]
+race_limit(lambda site: limiters[site].hit(limit, "me"))
+limiters[1].clear(limit, "me")
+assert limiters[1].hit(limit, "me")
+
+sliding = [strategies.SlidingWindowCounterRateLimiter(storage.storage_from_string(url)) for url in URLS]
+race_limit(lambda site: sliding[site].hit(limit, "you"))

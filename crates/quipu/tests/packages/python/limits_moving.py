@@ -2,13 +2,14 @@
 # dependencies = ["limits[redis]==5.8.0"]
 # ///
 """limits: moving windows"""
+# Needs: the home
 
 from limits import parse, storage, strategies
 
-from sites import OTHER, URL
+from races import LIMIT, URLS, race_limit
 
-one, other = (strategies.MovingWindowRateLimiter(storage.storage_from_string(url)) for url in (URL, OTHER))
-limit = parse("4/minute")
-hits = [limiter.hit(limit, "me") for limiter in (one, other, one, other, one)]
-assert hits == [True] * 4 + [False], hits
-one.clear(limit, "me")
+limit = parse(f"{LIMIT}/day")
+limiters = [strategies.MovingWindowRateLimiter(storage.storage_from_string(url)) for url in URLS]
+race_limit(lambda site: limiters[site].hit(limit, "me"))
+limiters[1].clear(limit, "me")
+assert limiters[1].hit(limit, "me")

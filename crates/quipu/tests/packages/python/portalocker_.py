@@ -2,22 +2,27 @@
 # dependencies = ["portalocker[redis]==4.5.0"]
 # ///
 """portalocker: locks by subscriptions"""
+# Needs: quipu home --prefix CHANNEL --mode strong
+
+import time
 
 import portalocker
 import redis
 
-from sites import OTHER, URL
+from races import ROUNDS, URLS, check, measure, together
 
-one, other = (
-    portalocker.RedisLock("channel", redis.Redis.from_url(url), timeout=0.5, fail_when_locked=True)
-    for url in (URL, OTHER)
-)
-with one:
-    try:
-        other.acquire()
-    except portalocker.exceptions.AlreadyLocked:
-        pass
-    else:
-        raise AssertionError("two holders")
-with other:
-    pass
+
+def hold(site: int, seconds: float) -> tuple[float, float]:
+    """Waits for the lock, and returns when it was held."""
+    with portalocker.RedisLock("CHANNEL", clients[site], timeout=60):
+        start = time.monotonic()
+        time.sleep(seconds)
+        return start, time.monotonic()
+
+
+# The application names the lock's channel, so the package has no preset.
+clients = [redis.Redis.from_url(url, decode_responses=True) for url in URLS]
+for _ in range(ROUNDS):
+    first, second = sorted(together(lambda site: hold(site, 0.7)))
+    check(first[1] <= second[0], "the lock has two holders")
+measure("lock and unlock", lambda site: hold(site, 0))

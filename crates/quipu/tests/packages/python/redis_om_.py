@@ -5,6 +5,7 @@
 
 from redis_om import HashModel, get_redis_connection
 
+from races import race_cache
 from sites import OTHER, URL, until
 
 
@@ -18,6 +19,7 @@ class Customer(HashModel):
         """The first site."""
 
         database = get_redis_connection(url=URL)
+        model_key_prefix = "customer"
 
 
 customer = Customer(name="Brookins", age=38)
@@ -28,3 +30,17 @@ until(lambda: there.hget(customer.key(), "name") == "Brookins")
 customer.expire(100)
 Customer.delete(customer.pk)
 until(lambda: not there.exists(customer.key()))
+
+
+class RemoteCustomer(Customer):
+    """The same objects at the other site."""
+
+    class Meta:
+        """The second site."""
+
+        database = get_redis_connection(url=OTHER)
+        model_key_prefix = "customer"
+
+
+models = (Customer, RemoteCustomer)
+race_cache(lambda site, name: models[site](pk="1", name=name, age=38).save(), lambda site: models[site].get("1").name)

@@ -2,14 +2,13 @@
 # dependencies = ["sherlock[redis]==0.4.1"]
 # ///
 """sherlock: locks"""
+# Needs: the home
 
 import sherlock
 from redis import StrictRedis
 
+from races import race_lock
 from sites import OTHER, URL
 
-one, other = (sherlock.RedisLock("lock", client=StrictRedis.from_url(url), timeout=1) for url in (URL, OTHER))
-assert one.acquire(blocking=False) and not other.acquire(blocking=False)
-one.release()
-assert other.acquire()
-other.release()
+locks = [sherlock.RedisLock("lock", client=StrictRedis.from_url(url)) for url in (URL, OTHER)]
+race_lock(lambda site: locks[site].acquire(blocking=False), lambda site: locks[site].release())

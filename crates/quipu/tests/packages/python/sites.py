@@ -13,7 +13,7 @@ OTHER_PORT: int = urlsplit(OTHER).port or 6379
 
 def until(condition: Callable[[], object]) -> None:
     """Waits until a change has arrived at the other site."""
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < end, "the other site has not received the change"
         time.sleep(0.02)

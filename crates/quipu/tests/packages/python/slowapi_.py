@@ -2,6 +2,7 @@
 # dependencies = ["slowapi[redis]==0.1.10", "fastapi==0.168.4", "httpx==0.29.0", "jinja2==3.1.6"]
 # ///
 """slowapi: limits for routes of FastAPI"""
+# Needs: the home
 
 from fastapi import FastAPI, Request
 from fastapi.testclient import TestClient
@@ -9,6 +10,7 @@ from slowapi import Limiter, _rate_limit_exceeded_handler
 from slowapi.errors import RateLimitExceeded
 from slowapi.util import get_remote_address
 
+from races import LIMIT, race_limit
 from sites import OTHER, URL
 
 
@@ -20,7 +22,7 @@ def limited(url: str) -> FastAPI:
     app.add_exception_handler(RateLimitExceeded, _rate_limit_exceeded_handler)
 
     @app.get("/home")
-    @limiter.limit("4/minute")
+    @limiter.limit(f"{LIMIT}/day")
     async def home(request: Request) -> str:
         return request.url.path
 
@@ -28,5 +30,4 @@ def limited(url: str) -> FastAPI:
 
 
 clients = [TestClient(limited(url)) for url in (URL, OTHER)]
-replies = [clients[number % 2].get("/home").status_code for number in range(6)]
-assert replies == [200] * 4 + [429] * 2, replies
+race_limit(lambda site: clients[site].get("/home").status_code == 200)

@@ -3,25 +3,27 @@
 # ///
 """python-socketio: events of several servers"""
 
-import time
-
 import socketio
 from socketio.redis_manager import RedisManager
 
-from sites import OTHER, URL, until
-
-seen: list[str] = []
+from races import URLS, race_messages
+from sites import until
 
 
 class Manager(RedisManager):
-    """Notes the events that it receives for its clients."""
+    """Collects the events for its clients."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(url)
+        self.events: list[str] = []
 
     def _handle_emit(self, message: dict[str, str]) -> None:
-        seen.append(message["event"])
+        self.events.append(message["event"])
 
 
-server = socketio.Server(client_manager=Manager(URL), async_mode="threading")
-server.manager.initialize()
-time.sleep(0.5)
-RedisManager(OTHER, write_only=True).emit("my event", data={"foo": "bar"}, room="my room")
-until(lambda: seen == ["my event"])
+managers = [Manager(url) for url in URLS]
+for manager in managers:
+    socketio.Server(client_manager=manager, async_mode="threading").manager.initialize()
+until(lambda: all(manager.pubsub and manager.pubsub.subscribed for manager in managers))
+emitters = [RedisManager(url, write_only=True) for url in URLS]
+race_messages(lambda site, event: emitters[site].emit(event, {}, room="room"), [it.events for it in managers])

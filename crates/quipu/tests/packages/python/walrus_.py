@@ -5,6 +5,7 @@
 
 from walrus import Database
 
+from races import race_cache
 from sites import OTHER_PORT, PORT, until
 
 one, other = (Database(port=port) for port in (PORT, OTHER_PORT))
@@ -13,3 +14,6 @@ until(lambda: other.Hash("charlie").as_dict(decode=True) == {"name": "Charlie", 
 cache = one.cache()
 cache.set("foo", "bar", 10)
 assert cache.get("foo") == "bar"
+
+caches = (cache, other.cache())
+race_cache(lambda site, value: caches[site].set("raced", value), lambda site: caches[site].get("raced"))
