@@ -166,7 +166,7 @@ impl Shard {
     /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
     pub(crate) fn abandon_request(&mut self, global: &mut Global, number: u64, task: &Task) {
         match self.requests.remove(number) {
-            Some(Outcome::Reply(reply)) => self.put_back(global, task, &reply),
+            Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
             Some(_) => {}
             None => {
                 self.site.abandon(number);
@@ -178,11 +178,12 @@ impl Shard {
         }
     }
 
-    /// Puts back the elements in a result that its client does not get.
-    pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) {
-        self.site.put_back(task, result);
+    /// Puts back the elements in a result that its client does not get. Returns false if it has none.
+    pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
+        let has_elements = self.site.put_back(task, result);
         self.serve_blocked(global);
         self.request_commit();
+        has_elements
     }
 
     pub(crate) fn watch_progress(&self) -> watch::Receiver<()> {

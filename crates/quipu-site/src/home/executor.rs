@@ -112,9 +112,12 @@ impl Executor {
     }
 }
 
-/// Adds again what the commands of a task have taken, beginning with the last.
-pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) {
-    let Some(database) = store.database(task.database).ok().filter(|_| task.can_put_back()) else { return };
+/// Adds again what the commands of a task have taken, beginning with the last. Returns false if nothing.
+pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
+    let Some(database) = store.database(task.database).ok().filter(|_| task.can_put_back()) else {
+        return false;
+    };
+    let mut has_added = false;
     let calls: Vec<_> = task.commands.iter().zip(split_replies(result)).collect();
     for (args, reply) in calls.into_iter().rev() {
         let args = arg_slices(args);
@@ -128,8 +131,10 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) {
         if let Some(args) = addition {
             let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
             execute(store, database, &args, &mut Replies::default());
+            has_added = true;
         }
     }
+    has_added
 }
 
 pub(super) fn error(text: &str) -> Vec<u8> {

@@ -326,7 +326,7 @@ impl Requests {
             self.outboxes.entry(request.home).and_modify(|outbox| outbox.answered = (number, cx.now.steady));
         }
         match request.withdrawal {
-            Some(Withdrawal::Cancelled) => put_back(&request.task, &reply, cx.store),
+            Some(Withdrawal::Cancelled) => _ = put_back(&request.task, &reply, cx.store),
             Some(Withdrawal::Recalled) if reply.is_empty() => {}
             _ => cx.out.push(Effect::Answer(number, Outcome::Reply(reply))),
         }

@@ -63,14 +63,6 @@ impl Task {
             && (self.units().is_some() || self.commands.iter().any(takes))
     }
 
-    /// Returns true if the task pops elements that would be put back for a client that has gone.
-    pub fn pops(&self) -> bool {
-        let pops = |args: &Vec<ByteBuf>| {
-            CommandSpec::find(args).is_some_and(|command| command.undo(&arg_slices(&args[1..])).is_some())
-        };
-        self.can_put_back() && self.commands.iter().any(pops)
-    }
-
     /// Returns the arguments of the only command, without its name.
     pub(crate) fn arguments(&self) -> Vec<&[u8]> {
         self.commands.first().map(|args| arg_slices(&args[1..])).unwrap_or_default()

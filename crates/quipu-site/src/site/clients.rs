@@ -157,8 +157,9 @@ impl Site {
 
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end
     /// from which it came. One moved to another list stays there, where programs look for unfinished work.
-    pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
-        executor::put_back(task, reply, &mut self.store);
+    /// Returns false if there is nothing to put back.
+    pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
+        executor::put_back(task, reply, &mut self.store)
     }
 
     /// Returns the number of clients of all sites that wait here for elements.

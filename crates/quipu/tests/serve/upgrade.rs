@@ -68,7 +68,12 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
 /// `cargo xtask test upgrade` names the latest release in `QUIPU_PREVIOUS`. Without it, this is a rolling restart.
 #[test]
 fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
-    upgrade(&std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program), |_| {});
+    let previous = std::env::var_os("QUIPU_PREVIOUS");
+    let sites = upgrade(&previous.clone().unwrap_or_else(program), |_| {});
+    if previous.is_some() {
+        // The cluster lacks the modes of a new one.
+        sites[1].until_reported("run `quipu home --for ");
+    }
 }
 
 #[test]

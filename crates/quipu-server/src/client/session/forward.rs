@@ -514,13 +514,14 @@ impl Session {
             }
         }
         let Ok((shard, global)) = server.shard_mut(self.forwarded.range()) else { return };
-        if self.forwarding.has_left && batch.task.pops() {
+        if self.forwarding.has_left && shard.put_back(global, &batch.task, result.unwrap_or_default()) {
             self.forwarding.is_muted = true;
             self.reply_mode = ReplyMode::Off;
+        } else if self.out.is_full() {
+            shard.put_back(global, &batch.task, result.unwrap_or_default());
         }
         if self.forwarding.is_muted || self.out.is_full() {
             self.out.discard_from(start);
-            shard.put_back(global, &batch.task, result.unwrap_or_default());
         }
         // The replies wait until the WAL has the result, and everything that the home knew.
         self.dependencies.note_result(shard);

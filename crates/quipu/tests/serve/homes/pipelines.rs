@@ -112,7 +112,7 @@ fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
         stream.read_to_string(&mut replies).unwrap();
         replies
     };
-    assert_eq!(send_and_leave("SETNX k v\r\nRPUSH l a b\r\n"), ":1\r\n:2\r\n");
+    assert_eq!(send_and_leave("SETNX k v\r\nLPOP l\r\nRPUSH l a b\r\n"), ":1\r\n$-1\r\n:2\r\n");
     assert_eq!(send_and_leave("LPOP l\r\nLPOP l\r\nDEL k\r\n"), "");
     far.tokyo.client().expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NOTHING)]);
 }
