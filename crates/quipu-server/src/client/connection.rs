@@ -220,10 +220,10 @@ impl<'a> Connection<'a> {
                     return Ok(None);
                 }
                 Stop::Incomplete(more) if self.session.has_forwarded() => {
-                    self.wait_for_home(more.min(MAX_COMMAND)).await?
+                    self.wait_for_home(more.min(MAX_COMMAND)).await?;
                 }
                 Stop::Retry(_) | Stop::Throttle if self.session.has_forwarded() => {
-                    self.wait_for_home(0).await?
+                    self.wait_for_home(0).await?;
                 }
                 Stop::Drain | Stop::DrainOrCarry => self.wait_for_home(done).await?,
                 Stop::Incomplete(more) => return Ok(Some(more)),

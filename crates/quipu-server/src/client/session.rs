@@ -74,7 +74,7 @@ pub(crate) struct Session {
     /// The other commands that wait for a home, and the replies behind them.
     forwarded: Forwarded,
     forwarding: Forwarding,
-    /// The home to which the running command goes.
+    /// The home to which the running command goes. It stays until the next command is planned.
     destination: Option<Destination>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
     reads_here: bool,

@@ -205,11 +205,10 @@ impl TaskCaller<'_> {
         }
         let begin = reply.0.len();
         if command.is_some_and(|command| command.hands_out(&args[1..])) {
-            return if begin < self.limit {
-                self.execute(command, args, reply)
-            } else {
-                reply.error(NOT_RUN)
-            };
+            if begin >= self.limit {
+                return reply.error(NOT_RUN);
+            }
+            return self.execute(command, args, reply);
         }
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(command, args, reply)) {

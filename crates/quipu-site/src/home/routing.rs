@@ -47,7 +47,6 @@ pub(crate) struct CommandCall<'a> {
 }
 
 /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
-#[inline]
 pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Place {
     let CommandCall { database, command, arguments } = call;
     let from = match command.needs_home(store, database, arguments) {

@@ -32,8 +32,21 @@ impl Site {
         self.homes.readiness.may_forward(&self.store, &self.replica)
     }
 
-    /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
+    /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
+    /// [`Site::place`] decides about the others.
     #[inline]
+    pub fn is_plainly_local(&self, database: usize, command: &CommandSpec, arguments: &[&[u8]]) -> bool {
+        let decides = || {
+            self.store
+                .database(database)
+                .is_ok_and(|database| command.needs_home(&self.store, database, arguments))
+        };
+        command.is_store()
+            && command.only_key(arguments).is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
+            && !(command.has_home() && decides())
+    }
+
+    /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
     pub fn place(
         &self,
         database: Database,

@@ -16,8 +16,8 @@ pub(super) struct ModeTable {
     default: Mode,
     /// The prefixes in order. Of those that one key has, the longest is the last.
     prefixes: Vec<(Vec<u8>, Mode)>,
-    /// A Bloom filter of the prefixes' first bytes. Most keys need no search.
-    initials: u64,
+    /// A Bloom filter of the prefixes' first two bytes. Most keys need no search.
+    filter: [bool; 256],
 }
 
 impl Default for ModeTable {
@@ -43,18 +43,23 @@ impl ModeTable {
         names.extend(
             chosen().map(|(prefix, _)| prefix).chain(homes.keys()).filter(|prefix| !prefix.is_empty()),
         );
+        let mut filter = [names.iter().any(|prefix| prefix.len() < 2); 256];
+        for prefix in &names {
+            filter[hash(prefix)] = true;
+        }
         Self {
             default: mode_of(b""),
-            initials: names.iter().fold(0, |initials, prefix| initials | initial(prefix)),
+            filter,
             prefixes: names.into_iter().map(|prefix| (prefix.clone(), mode_of(prefix))).collect(),
         }
     }
 
     #[inline]
     pub(super) fn of_key(&self, key: &[u8]) -> Mode {
-        if self.initials & initial(key) == 0 {
-            return self.default;
-        }
+        if self.filter[hash(key)] { self.search(key) } else { self.default }
+    }
+
+    fn search(&self, key: &[u8]) -> Mode {
         let has = |prefix: &[u8]| prefix.first() == key.first() && key.starts_with(prefix);
         self.prefixes.iter().rfind(|(prefix, _)| has(prefix)).map_or(self.default, |(_, mode)| *mode)
     }
@@ -67,6 +72,6 @@ impl ModeTable {
 }
 
 #[inline]
-fn initial(key: &[u8]) -> u64 {
-    key.first().map_or(0, |byte| 1 << (byte % 64))
+const fn hash(key: &[u8]) -> usize {
+    if let [first, second, ..] = key { first.wrapping_add(second.wrapping_mul(37)) as usize } else { 0 }
 }

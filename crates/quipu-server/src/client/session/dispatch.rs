@@ -58,25 +58,19 @@ impl Session {
     fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let range = fan_out::choose_range(server, self, args);
         let (shard, global) = self.use_shard(server, range)?;
+        global.counters.commands += 1;
         let Some(command) = self.find(args) else {
-            global.counters.commands += 1;
             self.transaction.abort_at_exec();
             // The store writes the error for unknown commands.
             quipu_store::execute(&mut shard.site.store, Database::STORED, args, &mut self.out);
             return Ok(());
         };
         let call = Routed { range, command, args };
-        let mut destination = None;
-        if shard.site.may_forward() || self.needs_plan() {
-            match self.plan(server, call) {
-                Ok(planned) => destination = planned,
-                Err(stop) => {
-                    self.stop = Some(stop);
-                    return Ok(());
-                }
-            }
+        let may_forward =
+            shard.site.may_forward() && !shard.site.is_plainly_local(self.database, command, &args[1..]);
+        if (may_forward || self.needs_plan()) && !self.plan(server, call) {
+            return Ok(());
         }
-        server.global.counters.commands += 1;
         match admit(server, self, call)? {
             Admission::Wait => self.stop = Some(Stop::Retry(range)),
             Admission::Throttle => self.stop = Some(Stop::Throttle),
@@ -92,10 +86,8 @@ impl Session {
                 }
                 self.show_state();
             }
-            Admission::Run => match destination {
-                None => self.route(server, call)?,
-                Some(destination) => self.route_to(server, call, destination)?,
-            },
+            Admission::Run if self.needs_barrier() => self.send_barrier(server, range)?,
+            Admission::Run => self.route(server, call)?,
         }
         Ok(())
     }

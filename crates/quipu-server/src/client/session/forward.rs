@@ -54,9 +54,12 @@ pub(in crate::client) enum Lookahead {
 
 /// The state of a connection's forwarding between two commands.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub(super) struct Forwarding {
     /// True if local commands travel to the home, until the next one that belongs there.
     is_carrying: bool,
+    /// True if the previous command has left a destination or a barrier behind.
+    is_planned: bool,
     /// The outcome of the round trip that the next command has waited for.
     barrier: Option<Result<(), String>>,
     /// The number of commands since the link's last turn.
@@ -75,7 +78,7 @@ impl Session {
     /// Returns true if the next command has to be [planned](Self::plan), even if no other site is a home.
     #[inline]
     pub(super) const fn needs_plan(&self) -> bool {
-        self.has_forwarded() || self.forwarding.barrier.is_some()
+        self.has_forwarded() || self.forwarding.is_planned
     }
 
     /// Returns true if the running command goes to a home.
@@ -137,9 +140,21 @@ impl Session {
         place
     }
 
+    /// Sets the destination of the running command. Returns false if the command has to wait.
+    #[inline(never)]
+    pub(super) fn plan(&mut self, server: &mut Server, call: Routed<'_>) -> bool {
+        self.destination = self.find_destination(server, call).unwrap_or_else(|stop| {
+            // The command is counted when it is tried again.
+            server.global.counters.commands -= 1;
+            self.stop = Some(stop);
+            None
+        });
+        self.forwarding.is_planned = self.destination.is_some() || self.stop.is_some();
+        self.stop.is_none()
+    }
+
     /// Returns the destination of a command, or `None` if it runs here and now. Fails if it has to wait.
-    #[inline]
-    pub(super) fn plan(&mut self, server: &Server, call: Routed<'_>) -> Result<Option<Destination>, Stop> {
+    fn find_destination(&mut self, server: &Server, call: Routed<'_>) -> Result<Option<Destination>, Stop> {
         let Routed { range, command, args } = call;
         let is_behind = !self.forwarded.is_empty();
         if is_behind && self.forwarded.is_closed() {
@@ -282,25 +297,14 @@ impl Session {
         }
     }
 
-    /// Runs an admitted command at its destination.
-    pub(super) fn route_to(
-        &mut self,
-        server: &mut Server,
-        call: Routed<'_>,
-        destination: Destination,
-    ) -> Result<()> {
-        if let Destination::AfterBarrier(key) = destination {
-            return self.send_barrier(server, call.range, key);
-        }
-        self.destination = Some(destination);
-        let result = self.route(server, call);
-        self.destination = None;
-        result
+    /// Returns true if the running command must wait for a [barrier](Self::send_barrier).
+    #[inline]
+    pub(super) const fn needs_barrier(&self) -> bool {
+        matches!(self.destination, Some(Destination::AfterBarrier(_)))
     }
 
-    /// Makes the running command wait until this site has everything that the home of a key has now.
-    fn send_barrier(&mut self, server: &mut Server, range: u16, key: Vec<u8>) -> Result<()> {
-        self.destination = Some(Destination::Home(key));
+    /// Makes the running command wait until this site has everything that its home has now.
+    pub(super) fn send_barrier(&mut self, server: &mut Server, range: u16) -> Result<()> {
         self.open_batch(server, range, None)?;
         self.forwarded.push(&PING, to_owned(&[b"ping"]));
         self.forwarded.reserve(Slot::Barrier);
@@ -343,6 +347,7 @@ impl Session {
             return Err("ERR this command runs at the home: call it without MULTI".into());
         }
         self.destination = Some(Destination::Home(Vec::new()));
+        self.forwarding.is_planned = true;
         self.forward(server, call).map(|()| true)
     }
 
@@ -423,7 +428,7 @@ impl Session {
         watched: Option<Vec<(ByteBuf, [u8; 20])>>,
     ) -> Result<()> {
         match self.destination.take() {
-            Some(Destination::Home(key)) => {
+            Some(Destination::Home(key) | Destination::AfterBarrier(key)) => {
                 let site = &server.shard(range)?.site;
                 if let Some((_, home)) =
                     site.store.homes.home_of(&key).filter(|(_, home)| !site.is_reachable(&home.site))
@@ -435,7 +440,7 @@ impl Session {
             }
             Some(Destination::Same) => {}
             Some(Destination::Nowhere(error)) => return Err(error.into()),
-            Some(Destination::AfterBarrier(_)) | None => return Err(SEVERAL.into()),
+            None => return Err(SEVERAL.into()),
         }
         let task = Task { watched, ..self.task(server, self.forwarded.key().to_vec()) };
         self.forwarded.open(task, server.shard_mut(range)?.0, &self.client);
@@ -457,6 +462,7 @@ impl Session {
     pub(in crate::client) fn abandon_forwarded(&mut self, server: &mut Server) {
         self.forwarded.abandon(server, &self.client);
         self.forwarding = Forwarding::default();
+        self.destination = None;
     }
 
     /// Returns true if a result has arrived, or none is awaited.
@@ -533,6 +539,7 @@ impl Session {
         // Any other reply means that no command has run.
         let Some(elements) = elements_of(reply) else { return play(reply, &mut self.out) };
         let mut replies = split_replies(elements);
+        self.destination = None;
         self.out.array(steps.len());
         for step in steps {
             let reply = if matches!(step, Step::Here(_)) { None } else { replies.next() };

@@ -48,6 +48,7 @@ fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the link has a real delay")]
 fn a_pipeline_shares_round_trips_and_keeps_its_order() {
     let far = Far::start("");
     let round = |n: u32| {
