@@ -63,9 +63,9 @@ impl Positions {
         let is_exact = has_large || names.iter().any(|name| cx.store.homes.mode_of(name) == Mode::Strong);
         let limit = if is_exact { MAX_UNSEEN } else { MAX_SEARCHED };
         match self.back_from(known).find_map(|start| search(&names, version, start, limit, cx)) {
-            Some(Found::Nothing) => check_expiry(task, cx.store),
-            Some(Found::Change) => settle(task, false),
-            Some(Found::TooMuch) | None => settle(task, !has_large),
+            Some(SearchResult::Nothing) => check_expiry(task, cx.store),
+            Some(SearchResult::Change) => settle(task, false),
+            Some(SearchResult::TooMuch) | None => settle(task, !has_large),
         }
     }
 
@@ -120,7 +120,7 @@ pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
 }
 
 /// The result of a search for changes.
-enum Found {
+enum SearchResult {
     Nothing,
     Change,
     /// The frames exceed the limit.
@@ -134,7 +134,7 @@ fn search(
     start: u64,
     limit: usize,
     cx: &mut Cx<'_>,
-) -> Option<Found> {
+) -> Option<SearchResult> {
     let mut checked = version.clone();
     let mut position = start.max(cx.wal.begin());
     let mut size = 0;
@@ -145,14 +145,14 @@ fn search(
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
         if size > limit {
-            return Some(Found::TooMuch);
+            return Some(SearchResult::TooMuch);
         }
         if frame.last > number && affects(&frame.bytes, names) {
-            return Some(Found::Change);
+            return Some(SearchResult::Change);
         }
         if frame.first <= number + 1 {
             checked.join(&version_up_to(frame.incarnation, frame.last));
         }
     }
-    checked.includes(&cx.store.version()).then_some(Found::Nothing)
+    checked.includes(&cx.store.version()).then_some(SearchResult::Nothing)
 }

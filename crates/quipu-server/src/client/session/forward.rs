@@ -14,7 +14,7 @@ use quipu_store::{
 };
 use serde_bytes::ByteBuf;
 
-use super::forwarded::{Batch, Slot, Step};
+use super::forwarded::{SentBatch, Slot, Step};
 use super::{ReplyMode, Session};
 use crate::client::commands::{self, Result};
 use crate::client::fan_out::Routed;
@@ -481,7 +481,7 @@ impl Session {
         }
     }
 
-    fn answer_batch(&mut self, server: &mut Server, batch: Batch, result: Result<&[u8], &str>) {
+    fn answer_batch(&mut self, server: &mut Server, batch: SentBatch, result: Result<&[u8], &str>) {
         let start = self.out.bytes.len();
         let mut replies = split_replies(result.unwrap_or_default());
         let error = result.err().unwrap_or(UNKNOWN);

@@ -38,13 +38,13 @@ pub(super) struct Forwarded {
     key: Vec<u8>,
     /// The batch that takes further commands. It follows the sent ones.
     open: Option<(Task, Slots)>,
-    sent: VecDeque<Batch>,
+    sent: VecDeque<SentBatch>,
     /// The size of all batches.
     bytes: usize,
 }
 
 /// Commands that were sent as one request.
-pub(super) struct Batch {
+pub(super) struct SentBatch {
     /// The number of the request, or the error if there is none.
     request: Result<u64, String>,
     pub(super) task: Arc<Task>,
@@ -121,7 +121,7 @@ impl Forwarded {
         self.send(shard, client);
         let task = Task { commands: Vec::with_capacity(capacity), ..task };
         self.open = Some((task, Slots { all: Vec::with_capacity(capacity), ..Slots::default() }));
-        self.count(size_of::<Batch>() + size_of::<Task>());
+        self.count(size_of::<SentBatch>() + size_of::<Task>());
     }
 
     /// Adds a command to the task of the open batch.
@@ -166,7 +166,7 @@ impl Forwarded {
             shard.requests.forward(number, client);
             shard.send_request(number);
         }
-        self.sent.push_back(Batch { request, task, slots });
+        self.sent.push_back(SentBatch { request, task, slots });
         client.buffers.set(Buffer::Forwarded, self.bytes);
     }
 
@@ -183,7 +183,7 @@ impl Forwarded {
         &mut self,
         server: &mut Server,
         client: &Client,
-    ) -> Option<(Batch, Result<Vec<u8>, String>)> {
+    ) -> Option<(SentBatch, Result<Vec<u8>, String>)> {
         if !self.has_result(server) {
             return None;
         }
@@ -202,7 +202,7 @@ impl Forwarded {
     /// Gives up all batches. Elements that the home has taken for them are put back.
     pub(super) fn abandon(&mut self, server: &mut Server, client: &Client) {
         let Self { range, sent, .. } = std::mem::take(self);
-        for Batch { request, task, .. } in sent.into_iter().rev() {
+        for SentBatch { request, task, .. } in sent.into_iter().rev() {
             if let (Ok(number), Ok((shard, global))) = (request, server.shard_mut(range)) {
                 shard.abandon_request(global, number, &task);
             }
@@ -210,7 +210,7 @@ impl Forwarded {
         client.buffers.set(Buffer::Forwarded, 0);
     }
 
-    fn pop(&mut self, client: &Client) -> Option<Batch> {
+    fn pop(&mut self, client: &Client) -> Option<SentBatch> {
         let batch = self.sent.pop_front()?;
         self.bytes -= batch.slots.bytes;
         client.buffers.set(Buffer::Forwarded, self.bytes);

@@ -78,8 +78,8 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     );
 
     let (code, message) = home(&tokyo, "--for celery,unheard-of");
-    assert!(code == Some(2) && message.contains("`unheard-of`"), "{message}");
-    assert_eq!(home(&tokyo, "--prefix a").0, Some(2));
+    assert!(code == Some(254) && message.contains("`unheard-of`"), "{message}");
+    assert_eq!(home(&tokyo, "--prefix a").0, Some(254));
 }
 
 #[test]
