@@ -42,6 +42,7 @@
 //! | layer | content |
 //! |---|---|
 //! | `settings.rs`, `wal.rs`, `protocol/` | what a world gives and gets: inputs, effects, messages, the WAL |
+//! | `founding/` | the agreement of new sites on the one that founds their cluster |
 //! | `clock/` | the site's time, also if a host's clock is wrong |
 //! | `replica/` | commits, causal delivery, the list of members, and the context `Cx` of a step |
 //! | `replication/` | links: what each peer has, and what it is sent |
@@ -54,6 +55,7 @@
 
 mod clock;
 pub mod data_dir;
+mod founding;
 mod home;
 mod maintenance;
 mod protocol;

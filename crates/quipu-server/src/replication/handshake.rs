@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message};
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Now};
 use quipu_store::FrameError;
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
@@ -18,7 +18,7 @@ use tokio_rustls::rustls;
 
 use super::traffic::{WriteBatch, read_all, write_all};
 use super::tunnel;
-use crate::clock::instant;
+use crate::clock::{self, instant};
 use crate::config::Config;
 use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
@@ -78,6 +78,7 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
+    shard.get()?.site.note_hello(&theirs, clock::now());
     let is_trusted = matches!(
         transport,
         Transport::SharedLog | Transport::Socket(Some(TlsSession { has_certificate: true, .. }))
@@ -97,32 +98,35 @@ pub(crate) async fn accept(
     if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
         return Err(io::Error::new(ErrorKind::PermissionDenied, "a site without the cluster's secret"));
     }
+    if is_roll_call(&shard, &ours, &theirs) {
+        return Ok(());
+    }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
+    let ours = (shard.get()?.site.hello(fastrand::u128(..), Vec::new()), clock::now());
     let tunnel_address = SharedLog::parse(address);
     if let Some((site, _)) = tunnel_address.filter(|_| shard.global().config.shared_log.is_some()) {
-        let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
+        let (reader, writer) = tunnel::dial(&shard, site, ours.0.encode()).await?;
         return authenticate(shard, address, (reader, writer), Transport::SharedLog, &ours).await;
     }
     let (reader, mut writer) =
         connect(shard.server(), tunnel_address.map_or(address, |(_, direct)| direct)).await?;
-    writer.write_all(&encode(&[COMMAND, &ours.encode()])).await?;
+    writer.write_all(&encode(&[COMMAND, &ours.0.encode()])).await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
     authenticate(shard, address, (reader, writer), transport, &ours).await
 }
 
-/// Exchanges proofs with a site that has this one's hello, and stays linked until one end stops.
+/// Exchanges proofs with a site that has this one's hello, made at `asked`. Stays linked until one end stops.
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
     (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
     transport: Transport,
-    ours: &Hello,
+    (ours, asked): &(Hello, Now),
 ) -> io::Result<()> {
     let _connection = shard.get()?.links.connection();
     let binding = transport.binding();
@@ -135,6 +139,7 @@ async fn authenticate(
         _ => error,
     })?;
     let theirs = read_hello(&theirs)?;
+    shard.get()?.site.note_hello(&theirs, clock::now());
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
         let problem = "the site does not have the cluster's secret";
@@ -143,7 +148,18 @@ async fn authenticate(
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
     shard.get()?.logger.forget(SharedLog::shown(address));
+    shard.get()?.site.note_answer(address, &theirs, *asked, clock::now());
+    if is_roll_call(&shard, ours, &theirs) {
+        return Ok(());
+    }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
+}
+
+/// Returns true if a connection ends after the hellos, without a problem: it is between two sites that are
+/// founding their cluster, or from a site to its own address in a list of all sites.
+fn is_roll_call(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
+    ours.founding != 0 && ours.founding == theirs.founding
+        || ours.incarnation == theirs.incarnation && shard.global().config.peers.len() > 1
 }
 
 /// Connects to a site, with TLS if wanted. If it is optional, a site without TLS gets a plain connection.

@@ -120,7 +120,14 @@ impl Server {
             self.tick_clients();
         }
         if let Some(shard) = self.shards.get_mut(range) {
+            let is_new = shard.site.is_loading() && shard.site.cluster() == 0;
             shard.tick(&mut self.global);
+            if is_new && !shard.site.is_loading() && self.global.config.shared_log.is_none() {
+                self.global
+                    .logger
+                    .notice("all sites in --peer are new, so this one has founded their cluster");
+                self.load_new_users(range).unwrap_or_else(|problem| self.global.logger.warn(problem));
+            }
         }
     }
 

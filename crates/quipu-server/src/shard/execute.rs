@@ -145,6 +145,9 @@ impl Shard {
     #[cold]
     fn explain(&self, config: &Config, refusal: Option<Refusal>) -> Option<String> {
         let text = match refusal {
+            Some(Refusal::Loading) if self.site.hello(0, Vec::new()).founding != 0 => {
+                "LOADING this site is waiting for a cluster, or for all sites in --peer to form one"
+            }
             Some(Refusal::Loading) => "LOADING this site is receiving a snapshot from its cluster",
             Some(Refusal::Full) => OUT_OF_MEMORY,
             None if self.site.only_reads() => "READONLY You can't write against a read only replica.",

@@ -228,6 +228,10 @@ pub struct Hello {
     /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.
     #[serde(skip)]
     pub directory: u64,
+    /// The checksum of the site's list of peers while it could help to found a cluster, or else 0. It follows
+    /// the directory unless it is 0. Since format 6.
+    #[serde(skip)]
+    pub founding: u32,
 }
 
 const fn first_release() -> (u8, u8) {
@@ -244,6 +248,9 @@ impl Hello {
             postcard::to_extend(self, vec![Self::BEGIN]).expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
+        if self.founding != 0 {
+            bytes.extend(self.founding.to_le_bytes());
+        }
         bytes
     }
 
@@ -261,6 +268,8 @@ impl Hello {
         if let [oldest, newest, ref rest @ ..] = *rest {
             hello.formats = (oldest, newest);
             hello.directory = rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
+            hello.founding =
+                rest.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |list| u32::from_le_bytes(*list));
         }
         Ok(hello)
     }

@@ -71,7 +71,9 @@ impl Peers {
             ));
         }
         if replica.is_loading() && theirs.cluster == 0 {
-            return refused("both sites are waiting for a snapshot");
+            return refused(
+                "both sites are waiting for a snapshot; new sites form a cluster only if all have the same --peer list, which includes themselves",
+            );
         }
         if self.is_linked(name) {
             return Ok(false);

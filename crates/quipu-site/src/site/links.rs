@@ -6,7 +6,7 @@ use quipu_store::{OLDEST, Store};
 use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{Effect, Hello, Message, Reading, Reason, TopicKind, Trust};
+use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, TopicKind, Trust};
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -22,7 +22,18 @@ impl Site {
             proof: proof.into(),
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
+            founding: if self.is_unattached() { self.founding.offer() } else { 0 },
         }
+    }
+
+    /// Notes the first message of another site as soon as it arrives, before that site is authenticated.
+    pub const fn note_hello(&mut self, theirs: &Hello, now: Now) {
+        self.founding.note_hello(theirs, now.steady);
+    }
+
+    /// Notes the first message of the authenticated site at `address`, which was dialled at the time `asked`.
+    pub fn note_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
+        self.founding.note_answer(address, theirs, asked.steady, now.steady);
     }
 
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.

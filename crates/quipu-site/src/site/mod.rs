@@ -3,8 +3,8 @@
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
 //! links send and receive, and `clients.rs` what the host calls for its clients.
 //!
-//! Imports: `clock`, `home`, `maintenance`, `protocol`, `replica`, `replication`, `settings`, `shared_log`,
-//! `snapshot`, `wal`.
+//! Imports: `clock`, `founding`, `home`, `maintenance`, `protocol`, `replica`, `replication`, `settings`,
+//! `shared_log`, `snapshot`, `wal`.
 
 mod clients;
 mod links;
@@ -15,6 +15,7 @@ use quipu_crdt::{NodeName, VersionVector};
 use quipu_store::Store;
 
 use crate::clock::{ClockState, Due};
+use crate::founding::Founding;
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
@@ -40,6 +41,7 @@ pub struct Site {
     pub(crate) snapshots: Snapshots,
     pub(crate) shared_log: Option<SharedLog>,
     pub(crate) homes: Homes,
+    founding: Founding,
     membership: Membership,
     missing_values: ValueRequests,
 }
@@ -80,12 +82,14 @@ impl Site {
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
         let Opened { mut store, waiting, last_snapshot } = directory;
         let version = store.version();
+        let founding = Founding::new(&settings, version == VersionVector::default() && waiting.is_empty());
         let replica = Replica::new(&mut store, waiting, settings, seed);
         Self {
             homes: Homes::new(version == VersionVector::default(), &mut store, &replica),
             peers: Peers::new(version),
             snapshots: Snapshots::new(last_snapshot),
             shared_log: replica.uses_shared_log().then(SharedLog::default),
+            founding,
             membership: Membership::default(),
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
@@ -220,6 +224,7 @@ impl Site {
 
     fn tick(&mut self, io: &mut Io<'_>) {
         self.store.set_time(io.now.wall);
+        self.found_if_agreed(io);
         self.open_if_complete();
         self.replica.register(&mut self.store);
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
@@ -235,6 +240,19 @@ impl Site {
             shared_log.tick(&self.peers, cx);
         }
         self.homes.tick(&self.peers, cx);
+    }
+
+    /// Returns true if the site has neither a cluster nor a link through which it could get one.
+    fn is_unattached(&self) -> bool {
+        self.is_loading() && self.cluster() == 0 && self.peers.linked_names().next().is_none()
+    }
+
+    fn found_if_agreed(&mut self, io: &mut Io<'_>) {
+        if self.is_unattached() && self.founding.tick(self.store.id(), io.now.steady) {
+            let number = io.cx(&mut self.store, &mut self.replica).random(1..);
+            members::found(&mut self.store, number, self.replica.settings());
+            self.replica.open(&mut self.store);
+        }
     }
 
     /// Does the periodic work that depends on the other members.

@@ -13,6 +13,7 @@ mod clients;
 mod clocks;
 mod commands;
 mod crashes;
+mod deploy;
 mod disk_errors;
 mod doctor;
 mod eviction;

@@ -1,0 +1,100 @@
+//! The founding of a cluster by new sites that all have the same list of peers, which includes themselves.
+//!
+//! A new site cannot tell a first start from the loss of its disk, so it must ask the others:
+//!
+//! - **Only the site at the lowest address founds.** It knows that address as its own when it hears itself.
+//!   Sites with another list could choose another founder, so their answers do not count.
+//! - **Every address must answer** as a distinct site that has no cluster and is not joining one. A majority
+//!   would not do: the absent site could be the only one that still has the data.
+//! - **Every site must answer twice as the same incarnation,** the second time after all first answers.
+//!   Otherwise a cluster could move to a site that has answered, from one that then loses its disk.
+//!
+//! An address must not belong to two running processes at once.
+//!
+//! Imports: `protocol`, `settings`.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::ReplicaId;
+
+use crate::protocol::Hello;
+use crate::settings::{ON_SHARED_LOG, Settings};
+
+/// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
+/// members more often, so those that are not in the list are heard meanwhile.
+const BETWEEN_ROUNDS: u64 = 1500;
+
+/// The time for which a hello from a cluster counts as a link, in milliseconds. A handshake times out sooner.
+const HANDSHAKE: u64 = 10_000;
+
+/// A site's part in the founding. All times are those of its steady clock.
+#[derive(Default)]
+pub(crate) struct Founding {
+    /// The addresses of all sites, each with its latest answers. Empty if this site takes no part.
+    sites: BTreeMap<String, Option<Answers>>,
+    /// The checksum of the addresses, or 0 if there are none.
+    list: u32,
+    /// The time until which a cluster may be linking to this site.
+    paused_until: Option<u64>,
+}
+
+/// The consecutive answers of one incarnation without a cluster.
+#[derive(Clone, Copy)]
+struct Answers {
+    incarnation: ReplicaId,
+    /// The arrival of the first answer.
+    first: u64,
+    /// The time at which the question for the latest answer was sent.
+    asked: u64,
+}
+
+impl Founding {
+    /// Creates the state. `is_empty` is false if the data directory has any changes.
+    pub(crate) fn new(settings: &Settings, is_empty: bool) -> Self {
+        let sites: BTreeMap<_, _> =
+            quipu_store::ordered::collect(settings.peers.iter().map(|peer| (peer.clone(), None)));
+        // A single other address may be a load balancer, which sometimes leads back to this site.
+        let is_template = sites.len() > 1 || sites.contains_key(&settings.address);
+        if !is_template || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {
+            return Self::default();
+        }
+        let addresses: Vec<&str> = sites.keys().map(String::as_str).collect();
+        Self { list: crc32fast::hash(addresses.join(",").as_bytes()).max(1), sites, paused_until: None }
+    }
+
+    /// Notes the hello of any site, even one that is not authenticated yet.
+    pub(crate) const fn note_hello(&mut self, theirs: &Hello, now: u64) {
+        if theirs.cluster != 0 {
+            self.paused_until = Some(now + HANDSHAKE);
+        }
+    }
+
+    /// Notes the hello of the authenticated site at `address`, which was dialled at the time `asked`.
+    pub(crate) fn note_answer(&mut self, address: &str, theirs: &Hello, asked: u64, now: u64) {
+        let Some(answers) = self.sites.get_mut(address) else { return };
+        let incarnation = theirs.incarnation;
+        let first =
+            answers.filter(|earlier| earlier.incarnation == incarnation).map_or(now, |earlier| earlier.first);
+        *answers = (theirs.founding == self.list).then_some(Answers { incarnation, first, asked });
+    }
+
+    /// Returns true if this site, which has neither a cluster nor a link, must found the cluster now.
+    pub(crate) fn tick(&mut self, me: ReplicaId, now: u64) -> bool {
+        self.paused_until = self.paused_until.filter(|until| now < *until);
+        let Some(all) = self.sites.values().copied().collect::<Option<Vec<Answers>>>() else { return false };
+        let mut incarnations = BTreeSet::new();
+        let first_round_end = all.iter().map(|answers| answers.first).max().unwrap_or(now);
+        self.paused_until.is_none()
+            && all.first().is_some_and(|lowest| lowest.incarnation == me)
+            && all.iter().all(|answers| incarnations.insert(answers.incarnation))
+            && all.iter().all(|answers| answers.asked >= first_round_end + BETWEEN_ROUNDS)
+    }
+
+    /// Returns [`Hello::founding`] for this site while it has neither a cluster nor a link.
+    pub(crate) const fn offer(&self) -> u32 {
+        if self.paused_until.is_none() { self.list } else { 0 }
+    }
+}

@@ -1,0 +1,201 @@
+//! The templates in `deploy/`, with processes in place of containers.
+//!
+//! The arguments, variables and probes come from the files. Only hosts, ports, paths and secrets are replaced.
+
+use std::fs;
+use std::process::Command;
+
+use crate::process::Process;
+use crate::tools::root;
+use crate::{Client, TempDir, free_ports, wait_for};
+
+type Variables = Vec<(String, String)>;
+
+/// The three containers of a template.
+struct Template {
+    /// The host name, the arguments and the variables of each container.
+    containers: Vec<(String, Vec<String>, Variables)>,
+    /// A shell command that succeeds in a container that is ready.
+    probe: String,
+    dir: TempDir,
+    first_port: u16,
+}
+
+fn read(name: &str) -> String {
+    fs::read_to_string(root().join("deploy").join(name)).unwrap()
+}
+
+/// Returns the rest of each line that begins with `start`.
+fn after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
+    text.lines().filter_map(move |line| line.trim().strip_prefix(start))
+}
+
+/// Reads a list such as `[serve, "a:1"]`.
+fn list(text: &str) -> Vec<String> {
+    text.trim_matches(['[', ']']).split(", ").map(|word| word.trim_matches('"').to_owned()).collect()
+}
+
+fn pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Variables {
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn image_variables() -> Variables {
+    pairs(
+        after(&read("Dockerfile"), "ENV ")
+            .flat_map(str::split_whitespace)
+            .filter_map(|pair| pair.split_once('=')),
+    )
+}
+
+impl Template {
+    fn compose() -> Self {
+        let text = read("compose.yaml");
+        let own = text
+            .lines()
+            .filter_map(|line| line.trim().split_once(": "))
+            .filter(|(name, _)| name.starts_with("QUIPU_"));
+        let own = own.map(|(name, value)| (name, if value.starts_with("${") { "sesame" } else { value }));
+        let variables = [image_variables(), pairs(own)].concat();
+        let hosts =
+            after(text.split("\nvolumes:").nth(1).unwrap(), "").filter_map(|line| line.strip_suffix(':'));
+        let containers = hosts
+            .zip(after(&text, "command: "))
+            .map(|(host, command)| (host.to_owned(), list(command), variables.clone()));
+        let probe = format!("exec {}", after(&text, "- exec ").next().unwrap());
+        Self { containers: containers.collect(), probe, dir: TempDir::new(), first_port: free_ports() }
+    }
+
+    fn kubernetes() -> Self {
+        let text = read("kubernetes.yaml");
+        let containers =
+            (0..after(&text, "replicas: ").next().unwrap().parse().unwrap()).map(|number: u8| {
+                let pod = format!("quipu-{number}");
+                let mut variables = image_variables();
+                // Kubernetes adds this for the service `quipu`.
+                variables.extend(pairs([("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter()));
+                for (name, source) in after(&text, "- name: QUIPU_").zip(after(&text, "value")) {
+                    let value = match source.strip_prefix(": ") {
+                        Some(value) => value.trim_matches('"').replace("$(QUIPU_SITE)", &pod),
+                        None if source.contains("metadata.name") => pod.clone(),
+                        None => "sesame".to_owned(),
+                    };
+                    variables.push((format!("QUIPU_{name}"), value));
+                }
+                let host = format!("{pod}.{}", after(&text, "serviceName: ").next().unwrap());
+                (host, list(after(&text, "args: ").next().unwrap()), variables)
+            });
+        let paths =
+            after(&text, "httpGet: { path: ").map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
+        let probes: Vec<_> = paths.map(|path| Self::compose().probe.replace("/ready", path)).collect();
+        assert_eq!(probes.len(), 3);
+        Self {
+            containers: containers.collect(),
+            probe: probes.join(" && "),
+            dir: TempDir::new(),
+            first_port: free_ports(),
+        }
+    }
+
+    fn port(&self, at: usize) -> u16 {
+        self.first_port + u16::try_from(at).unwrap()
+    }
+
+    /// Gives a container's text the addresses and paths of a process on this machine.
+    fn localize(&self, at: usize, text: &str) -> String {
+        let hosts = self.containers.iter().enumerate();
+        let text = hosts.fold(text.to_owned(), |text, (other, (host, ..))| {
+            text.replace(&format!("{host}:6379"), &format!("127.0.0.1:{}", self.port(other)))
+        });
+        let metrics = (self.port(at) + 3).to_string();
+        match &*text {
+            "6379" => self.port(at).to_string(),
+            "/data" => format!("volume-{at}"),
+            _ => text
+                .replace("0.0.0.0:9100", &format!("127.0.0.1:{metrics}"))
+                .replace("/9100", &format!("/{metrics}"))
+                .replace("0.0.0.0", "127.0.0.1"),
+        }
+    }
+
+    fn start(&self, at: usize) -> Process {
+        let (host, arguments, variables) = &self.containers[at];
+        let arguments: Vec<_> = arguments.iter().map(|argument| self.localize(at, argument)).collect();
+        let variables: Vec<_> =
+            variables.iter().map(|(name, value)| (name.clone(), self.localize(at, value))).collect();
+        let mut process = Process::spawn(
+            &self.dir,
+            host,
+            &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
+            &variables,
+        );
+        process.client(self.port(at));
+        process
+    }
+
+    fn is_ready(&self, at: usize) -> bool {
+        Command::new("bash").args(["-c", &self.localize(at, &self.probe)]).output().unwrap().status.success()
+    }
+
+    fn client(&self, at: usize) -> Client {
+        let mut client = Client::connect(self.port(at));
+        client.expect(&[("AUTH sesame", "+OK")]);
+        client
+    }
+
+    /// Starts the sites in an order, and checks that they form one cluster with one home.
+    fn form_cluster(&self, order: [usize; 3]) -> Vec<Process> {
+        let mut sites = Vec::from([order[0], order[1]].map(|at| self.start(at)));
+        assert!(!self.is_ready(order[0]));
+        sites.push(self.start(order[2]));
+        for at in 0..3 {
+            self.client(at).until("INCR count", |reply| reply.starts_with(':'));
+            wait_for("the probes", || self.is_ready(at).then_some(()));
+        }
+        let locks = (0..3).map(|at| {
+            self.client(at).until("GET count", |reply| reply == "\"3\"");
+            self.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-'))
+        });
+        assert_eq!(locks.collect::<Vec<_>>(), ["+OK", "$-1", "$-1"]);
+        assert_eq!(sites.iter().filter(|site| site.output().contains("has founded")).count(), 1);
+        sites
+    }
+}
+
+#[test]
+fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
+    std::thread::scope(|scope| {
+        for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+            scope.spawn(move || drop(Template::compose().form_cluster(order)));
+        }
+    });
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
+    let template = Template::kubernetes();
+    let mut sites = template.form_cluster([0, 1, 2]);
+    assert_eq!(template.client(2).call("SET last 1"), "+OK");
+    sites.clear();
+    for at in [0, 1] {
+        fs::remove_dir_all(template.dir.0.join(format!("volume-{at}"))).unwrap();
+        sites.push(template.start(at));
+    }
+    // Longer than a founding takes.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    assert!(template.client(0).call("GET last").starts_with("-LOADING this site is waiting"));
+    sites.push(template.start(2));
+    for at in 0..3 {
+        template.client(at).until("GET last", |reply| reply == "\"1\"");
+        assert_eq!(template.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-')), "$-1");
+    }
+    assert!(!sites.iter().any(|site| site.output().contains("has founded")));
+}
+
+#[test]
+fn the_founder_loads_the_configured_users() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let options = format!("--port {port} --peer 127.0.0.1:{port} --user ann on >one ~* +@all");
+    let mut site = Process::serve(&dir, &options);
+    site.client(port).until("AUTH ann one", |reply| reply == "+OK");
+}

@@ -1,0 +1,109 @@
+# Three sites from one template. docs/server/operations.md explains it.
+#   kubectl create secret generic quipu --from-literal=password=PASSWORD --from-literal=secret=SECRET
+#   kubectl apply --filename deploy/kubernetes.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: quipu
+spec:
+  selector: { app: quipu }
+  # The connections of one client go to one site, so that the client reads its own writes.
+  sessionAffinity: ClientIP
+  ports:
+    - { name: redis, port: 6379, targetPort: redis }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: quipu-sites
+spec:
+  clusterIP: None
+  # New sites must find each other before any of them is ready.
+  publishNotReadyAddresses: true
+  selector: { app: quipu }
+  ports:
+    - { name: redis, port: 6379, targetPort: redis }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quipu
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: quipu }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quipu
+spec:
+  serviceName: quipu-sites
+  replicas: 3
+  # The first site becomes ready only after all have started.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: quipu }
+  template:
+    metadata:
+      labels: { app: quipu }
+    spec:
+      terminationGracePeriodSeconds: 60
+      securityContext: { runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999 }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: quipu }
+      containers:
+        - name: quipu
+          # Build it from deploy/Dockerfile, and put the name in your registry here.
+          image: quipu
+          imagePullPolicy: IfNotPresent
+          args: [serve]
+          env:
+            - name: QUIPU_SITE
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: QUIPU_ANNOUNCE
+              value: $(QUIPU_SITE).quipu-sites:6379
+            # List every replica.
+            - name: QUIPU_PEER
+              value: quipu-0.quipu-sites:6379,quipu-1.quipu-sites:6379,quipu-2.quipu-sites:6379
+            - name: QUIPU_PORT
+              value: "6379"
+            - name: QUIPU_METRICS
+              value: 0.0.0.0:9100
+            - name: QUIPU_REQUIREPASS
+              valueFrom: { secretKeyRef: { name: quipu, key: password } }
+            - name: QUIPU_SECRET
+              valueFrom: { secretKeyRef: { name: quipu, key: secret } }
+          ports:
+            - { name: redis, containerPort: 6379 }
+            - { name: metrics, containerPort: 9100 }
+          # The server answers after it has read its data directory. This allows an hour for that.
+          startupProbe:
+            httpGet: { path: /health, port: metrics }
+            periodSeconds: 2
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: { path: /health, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 12
+          readinessProbe:
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 2
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }
