@@ -111,13 +111,15 @@ use crate::shard::Global;
 pub use client::commands::{is_ignored_setting, setting_names};
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
+pub use config::url::{Location, ServerUrl};
 pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};
 pub use error::StartError;
 pub use http::serve_router;
 pub use logging::Level;
 use logging::Logger;
+pub use net::pem::certificate_problem;
+pub use net::remote::{Remote, RemoteConnection};
 pub use net::resp::split_args;
-pub use net::tls::{connect, unreadable};
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
 use server::Server;
@@ -201,12 +203,14 @@ async fn run(
     }
     let startup =
         Startup { port, memory, has_open_metrics: opened.iter().any(|opened| opened.has_open_metrics) };
+    let (own_sender, own_connections) = tokio::sync::mpsc::channel(1);
     let server = Rc::new(RefCell::new(Server::new(
         Global::new(config, logger),
         shards,
         catalog(),
         certificates,
         startup,
+        own_sender,
     )));
     set_all(&mut server.borrow_mut(), &settings)?;
     for opened in &opened {
@@ -221,6 +225,7 @@ async fn run(
     for listener in listeners {
         spawn(essential(listen::accept_all(Rc::clone(&server), listener)));
     }
+    spawn(essential(listen::accept_own(Rc::clone(&server), own_connections)));
     for listener in http_listeners {
         spawn(essential(listener.accept_all(Rc::clone(&server))));
     }

@@ -59,7 +59,8 @@ pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Cli
         opened = socket.open(acceptor, keepalive) => opened,
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
-    let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().global.clients.remove(&client))?;
+    let (mut reader, writer) =
+        opened.inspect_err(|error| server.borrow_mut().drop_unopened(&client, error))?;
     let mut session = Session::new(&server.borrow(), &client);
     let outgoing = Rc::new(Outgoing::new(writer, session.client()));
     let mut connection =

@@ -5,7 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use rustix::net::sockopt::set_ipv6_v6only;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, UnixStream};
+use tokio::sync::mpsc::Receiver;
 use tokio::task::spawn_local;
 
 use super::connection;
@@ -97,6 +98,18 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
             }
         };
         spawn_connection(Rc::clone(&server), socket, client);
+    }
+}
+
+/// Serves the connections from threads of this process, each as its user.
+pub(crate) async fn accept_own(server: ServerHandle, mut connections: Receiver<(UnixStream, String)>) {
+    while let Some((socket, user)) = connections.recv().await {
+        let client = Client::of_replication(&user, server.borrow().now());
+        let client = {
+            let global = &mut server.borrow_mut().global;
+            global.clients.admit(&global.config, client)
+        };
+        spawn_connection(Rc::clone(&server), Accepted::Unix(socket), client);
     }
 }
 

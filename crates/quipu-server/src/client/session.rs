@@ -92,7 +92,7 @@ impl Session {
         Self {
             client: Rc::clone(client),
             out: Writer::default(),
-            is_authorized: server.acl.users().is_open(),
+            is_authorized: server.acl.users().is_open() || client.is_own(),
             database: 0,
             transaction: Transaction::default(),
             subscriptions: Subscriptions::new(client),
@@ -303,7 +303,7 @@ impl Session {
     #[inline(always)]
     pub(super) fn note_write(&mut self, shard: &mut Shard, global: &Global) {
         if let Some(following) = global.migration.following() {
-            following.progress.note_write(&self.client.address);
+            following.progress.note_write(self.client.is_own());
         }
         self.dependencies.note_write(shard);
         shard.backlog.note_write(&shard.site.store);

@@ -1,11 +1,13 @@
 //! The configuration of a server.
 //!
 //! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges.
+//! `url.rs` reads the addresses of other servers.
 //!
 //! Imports: `error`, `logging`, `slots`.
 
 pub(crate) mod holding;
 pub(crate) mod network;
+pub(crate) mod url;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The settings of TLS, the Unix socket, HTTP and the shared log.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use quipu_site::ON_SHARED_LOG;
@@ -17,6 +17,16 @@ pub struct Tls {
     pub key_file: Option<PathBuf>,
     /// The authorities whose certificates are accepted.
     pub ca_cert_file: Option<PathBuf>,
+    /// A directory with further authorities.
+    pub ca_cert_dir: Option<PathBuf>,
+    /// The certificate for outgoing connections. `None` takes the server's.
+    pub client_cert_file: Option<PathBuf>,
+    /// The private key of that certificate.
+    pub client_key_file: Option<PathBuf>,
+    /// The accepted versions, such as `TLSv1.2 TLSv1.3`. An empty text accepts both.
+    pub protocols: String,
+    /// True if `REPLICAOF` uses TLS.
+    pub replication: bool,
     /// The rule for certificates of clients. `None` requires them if there is a file of authorities.
     pub auth_clients: Option<TlsRule>,
     /// The rule for encrypted links to other sites.
@@ -26,7 +36,18 @@ pub struct Tls {
 impl Tls {
     /// Returns the rule for certificates of clients.
     pub fn auth_clients(&self) -> TlsRule {
-        self.auth_clients.unwrap_or(if self.ca_cert_file.is_some() { TlsRule::Yes } else { TlsRule::No })
+        self.auth_clients.unwrap_or(if self.authorities().is_empty() { TlsRule::No } else { TlsRule::Yes })
+    }
+
+    /// Returns the file and the directory of the authorities, as far as they are set.
+    pub(crate) fn authorities(&self) -> Vec<&Path> {
+        [&self.ca_cert_file, &self.ca_cert_dir].into_iter().filter_map(Option::as_deref).collect()
+    }
+
+    /// Returns the files of the certificate and the key for outgoing connections.
+    pub(crate) fn client_identity(&self) -> Option<(&Path, &Path)> {
+        let own = self.client_cert_file.as_deref().zip(self.client_key_file.as_deref());
+        own.or_else(|| self.cert_file.as_deref().zip(self.key_file.as_deref()))
     }
 }
 
@@ -94,8 +115,12 @@ impl Http {
 pub struct SharedLog {
     /// NATS addresses, such as `nats://localhost:4222`. The path of the first one names the shared log.
     pub address: String,
-    /// The file with the credentials for NATS.
+    /// The file with the credentials for NATS: a JWT with its seed, or the seed of an nkey.
     pub credentials: Option<PathBuf>,
+    /// The JetStream domain, if it is not that of the NATS server, as behind a leaf node.
+    pub domain: Option<String>,
+    /// The maximum size of each stream that this server creates, in bytes.
+    pub max_bytes: Option<u64>,
     /// True if this server only reads the shared log. It is no member of the cluster then.
     pub only_reads: bool,
 }

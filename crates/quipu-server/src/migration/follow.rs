@@ -6,21 +6,25 @@
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::ops::RangeInclusive;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{park_timeout, spawn};
 use std::time::Duration;
 
 use quipu_rdb::{Error, Input, Reader};
+use rustix::net::{Shutdown, shutdown};
 
 use super::import::{Batch, Import, ImportError, is_named};
-use super::pipe::is_timeout;
-use super::source::{Source, answer, connect, request};
+use super::source::{Source, answer, request};
 use super::summary::Summary;
 use super::with_slots;
 use crate::clock::steady;
 use crate::config::Config;
+use crate::config::network::Tls;
+use crate::config::url::Location;
+use crate::net::remote::{BlockingStream, Remote, RemoteConnection, is_timeout};
 use crate::slots::Range;
 use crate::tasks::{POLL_INTERVAL, lock};
 
@@ -79,9 +83,7 @@ struct FollowState {
     /// The error with which the Redis has refused to name the end.
     refusal: String,
     /// The connection to the Redis, so that another thread can close it.
-    link: Option<TcpStream>,
-    /// The address from which the thread writes to this server.
-    own_address: String,
+    link: Option<OwnedFd>,
 }
 
 impl FollowProgress {
@@ -138,10 +140,9 @@ impl FollowProgress {
         (state.problem.clone(), state.summary.clone())
     }
 
-    /// Records a write of a client. After that, a new snapshot of the Redis would undo it.
-    pub(crate) fn note_write(&self, client: &str) {
-        let mut state = self.state();
-        state.has_writes |= state.own_address != client;
+    /// Records a write. Unless it is the thread's own, a new snapshot of the Redis would undo it.
+    pub(crate) fn note_write(&self, is_own: bool) {
+        self.state().has_writes |= !is_own;
     }
 
     /// Records changes that are not those of the Redis, here or at another site.
@@ -219,26 +220,45 @@ impl FollowProgress {
     fn disconnect(&self) {
         if let Some(link) = self.state().link.take() {
             // It may have ended already.
-            let _ = link.shutdown(Shutdown::Both);
+            let _ = shutdown(link, Shutdown::Both);
         }
     }
 }
 
 /// This server, as the thread reaches it.
 pub(crate) struct Loopback {
-    address: String,
-    password: Option<String>,
+    /// A connection inside this process, which works whatever ports and passwords the server has.
+    socket: UnixStream,
     port: u16,
+    /// The password of the other servers of a sharded cluster, and their TLS if they accept nothing else.
+    password: String,
+    tls: Option<Tls>,
     /// The source's slots, if it has a part of a cluster's keys.
     slots: Option<Vec<RangeInclusive<u16>>>,
 }
 
 impl Loopback {
-    pub(crate) fn new(config: &Config, port: u16, held: &[u16]) -> Self {
-        let bound = config.bind.first().copied().filter(|address| !address.is_unspecified());
-        let address = SocketAddr::new(bound.unwrap_or(Ipv4Addr::LOCALHOST.into()), port).to_string();
+    /// Returns the thread's end of a new connection, and the server's.
+    pub(crate) fn new(
+        config: &Config,
+        port: u16,
+        held: &[u16],
+    ) -> io::Result<(Self, tokio::net::UnixStream)> {
+        let (socket, servers) = UnixStream::pair()?;
+        servers.set_nonblocking(true)?;
         let slots = held.iter().map(|range| config.range(*range).map(Range::slots)).collect();
-        Self { address, password: config.password.clone(), port, slots }
+        let password = config.password.clone().unwrap_or_default();
+        let tls = config.has_only_tls().then(|| config.tls.clone());
+        Ok((Self { socket, port, password, tls, slots }, servers.try_into()?))
+    }
+
+    /// Connects to another server of a sharded cluster.
+    fn open_other(&self, address: &str) -> io::Result<RemoteConnection> {
+        let remote = Remote::new(Location::Tcp(address.to_owned())).with_login("", &self.password);
+        match &self.tls {
+            Some(tls) => remote.with_tls(tls).map_err(io::Error::other)?.open(),
+            None => remote.open(),
+        }
     }
 }
 
@@ -270,7 +290,7 @@ impl From<ImportError> for LinkEnd {
 
 /// The connection to Redis. It sends heartbeats while it is read: a snapshot or command can take minutes.
 struct RedisLink {
-    stream: TcpStream,
+    stream: BlockingStream,
     progress: Arc<FollowProgress>,
     /// The time of the latest heartbeat.
     last_heartbeat: u64,
@@ -282,7 +302,7 @@ impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
         self.last_heartbeat = steady();
         if self.progress.stage() != SyncStage::Streaming {
-            return self.stream.write_all(b"\n");
+            return self.stream.write_all(b"\n").and_then(|()| self.stream.flush());
         }
         request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
     }
@@ -306,6 +326,16 @@ impl Read for RedisLink {
                 }
             }
         }
+    }
+}
+
+impl Write for RedisLink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush()
     }
 }
 
@@ -355,9 +385,8 @@ impl Follower {
     }
 
     fn connect_here(&self) -> Result<Import, LinkEnd> {
-        let stream = connect(&self.target.address)?;
-        self.progress.state().own_address = stream.local_addr()?.to_string();
-        let mut import = Import::new(stream, self.target.password.as_deref(), true)?;
+        let stream = BlockingStream::Unix(self.target.socket.try_clone()?);
+        let mut import = Import::new(RemoteConnection::new(stream), true)?;
         import.begin_replay()?;
         if let Some(slots) = &self.target.slots {
             import.take_only(slots.clone());
@@ -370,7 +399,7 @@ impl Follower {
         let Some(own) = &self.target.slots else { return Ok(()) };
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(with_slots) {
-            let open = || Import::new(connect(&address)?, self.target.password.as_deref(), false);
+            let open = || Import::new(self.target.open_other(&address)?, false);
             let info = || open()?.text(&[b"INFO", b"replication"]);
             let has_followed =
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
@@ -383,22 +412,20 @@ impl Follower {
     }
 
     fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
-        let mut output = self.source.connect()?;
-        output.set_read_timeout(Some(Duration::from_millis(INTERVAL)))?;
-        self.progress.state().link = Some(output.try_clone()?);
+        let stream = self.source.connect(Duration::from_millis(INTERVAL))?;
+        self.progress.state().link = Some(stream.as_fd().try_clone_to_owned()?);
         if self.progress.is_over() {
             return Ok(());
         }
         let progress = Arc::clone(&self.progress);
-        let mut input =
-            Input::new(RedisLink { stream: output.try_clone()?, progress, last_heartbeat: steady() });
-        self.source.log_in(&mut input, &mut output).map_err(LinkEnd::Lost)?;
+        let mut input = Input::new(RedisLink { stream, progress, last_heartbeat: steady() });
+        self.source.log_in(&mut input).map_err(LinkEnd::Lost)?;
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
         for (name, value) in
             [("listening-port", &*port), ("version", "9.1.0"), ("capa", "eof"), ("capa", "psync2")]
         {
-            request(&mut output, &["REPLCONF", name, value])?;
+            request(input.source(), &["REPLCONF", name, value])?;
             // Not every server knows all of them.
             let _ = answer(&mut input)?;
         }
@@ -406,7 +433,7 @@ impl Follower {
         let is_resumed = known.is_some();
         let from = if is_resumed { (self.arrived + 1).to_string() } else { "-1".to_owned() };
         let name = known.unwrap_or_else(|| "?".to_owned());
-        request(&mut output, &["PSYNC", &name, &from])?;
+        request(input.source(), &["PSYNC", &name, &from])?;
         let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
         let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
         let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {

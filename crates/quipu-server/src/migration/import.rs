@@ -5,7 +5,6 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, Read};
-use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::thread::park_timeout;
@@ -14,10 +13,10 @@ use std::time::Duration;
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
 use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply, ScriptSource};
 
-use super::pipe::Pipe;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
 use crate::clock;
+use crate::net::remote::RemoteConnection;
 use crate::slots::slot;
 
 /// The treatment of a command of the source that is not about keys.
@@ -136,7 +135,7 @@ enum Awaited {
 
 /// The receiver of the commands.
 enum Receiver {
-    Server(Pipe),
+    Server(RemoteConnection),
     Scratch(Box<Scratch>),
 }
 
@@ -169,13 +168,9 @@ pub struct Import {
 }
 
 impl Import {
-    /// Begins an import over a new connection.
-    pub fn new(server: TcpStream, password: Option<&str>, replaces: bool) -> Result<Self, ImportError> {
-        let mut import = Self::to(Receiver::Server(Pipe::new(server)?), replaces);
-        if let Some(password) = password.filter(|password| !password.is_empty()) {
-            // A server without a password refuses it, and accepts all other commands.
-            import.send(&[b"AUTH", password.as_bytes()], Awaited::Query)?;
-        }
+    /// Begins an import over a connection that is logged in.
+    pub fn new(server: RemoteConnection, replaces: bool) -> Result<Self, ImportError> {
+        let mut import = Self::to(Receiver::Server(server), replaces);
         import.ask(&[b"PING"])?;
         import.evicted = import.evictions()?;
         Ok(import)
@@ -509,7 +504,7 @@ impl Import {
             self.receive()?;
         }
         match &mut self.receiver {
-            Receiver::Server(pipe) => pipe.send(args)?,
+            Receiver::Server(server) => server.send(args)?,
             Receiver::Scratch(scratch) => scratch.send(args),
         }
         let size = args.iter().map(|arg| arg.len()).sum();
@@ -523,7 +518,7 @@ impl Import {
         let Some((kind, size)) = self.pending.pop_front() else { return Ok(false) };
         self.bytes -= size;
         let reply = match &mut self.receiver {
-            Receiver::Server(pipe) => pipe.receive()?,
+            Receiver::Server(server) => server.receive()?,
             Receiver::Scratch(scratch) => scratch.receive(),
         };
         self.count_reply(kind, reply).map(|()| true)

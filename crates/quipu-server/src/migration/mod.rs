@@ -4,7 +4,7 @@
 //! do. So they need no state of the server, and a large file does not hold up other clients.
 //!
 //! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
-//! - `import.rs` sends their data to a server (`pipe.rs`) or to `scratch.rs`. `summary.rs` is its result.
+//! - `import.rs` sends their data to a server or to `scratch.rs`. `summary.rs` is its result.
 //! - `state.rs`: the server's side of a migration.
 //!
 //! Imports: `clock`, `config`, `logging`, `net`, `slots`, `tasks`.
@@ -12,7 +12,6 @@
 mod files;
 pub(crate) mod follow;
 pub(crate) mod import;
-mod pipe;
 mod scratch;
 pub(crate) mod source;
 pub(crate) mod state;
@@ -22,7 +21,6 @@ use std::ops::RangeInclusive;
 
 pub use files::import_files;
 pub use import::{Import, ImportError};
-pub use source::connect;
 pub use summary::{LeftOut, Summary};
 
 /// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.

@@ -1,52 +1,50 @@
 //! Connections to the Redis that a site follows.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use quipu_rdb::{Error, Input};
 
+use crate::net::pem::certificate_problem;
+use crate::net::remote::{BlockingStream, Remote};
 use crate::net::resp::encode;
 
-/// Time for a connection, and for a reply while a client waits.
+/// Time for a write, and for a reply while a client waits.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The Redis that is followed.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The settings `masteruser` and `masterauth`.
-    pub(crate) user: String,
-    pub(crate) password: String,
+    /// The server with the settings `masteruser`, `masterauth` and `tls-replication`.
+    pub(crate) remote: Remote,
 }
 
 impl Source {
-    pub(super) fn connect(&self) -> io::Result<TcpStream> {
-        let stream = connect((&*self.host, self.port))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+    /// Connects. `read_timeout` limits each read.
+    pub(super) fn connect(&self, read_timeout: Duration) -> io::Result<BlockingStream> {
+        let stream = self.remote.connect().map_err(|error| match certificate_problem(&error) {
+            Some(problem) => io::Error::new(error.kind(), format!("no TLS: {problem}")),
+            None => error,
+        })?;
+        stream.set_timeouts(read_timeout, TIMEOUT)?;
         Ok(stream)
     }
 
-    pub(super) fn log_in(&self, input: &mut Input<impl Read>, output: &mut TcpStream) -> Result<(), String> {
-        if self.password.is_empty() {
-            return Ok(());
-        }
-        let args = ["AUTH", &self.user, &self.password];
-        let args: Vec<&str> = args.into_iter().filter(|arg| !arg.is_empty()).collect();
-        request(output, &args).map_err(|error| error.to_string())?;
+    pub(super) fn log_in(&self, input: &mut Input<impl Read + Write>) -> Result<(), String> {
+        let Some(login) = self.remote.login() else { return Ok(()) };
+        request(input.source(), &login).map_err(|error| error.to_string())?;
         answer(input).map_err(|error| error.to_string())?.map(|_| ())
     }
 
     /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does
     /// not reply with them. If it replies with an error, that is written to `refusal`.
     pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
-        let mut output = self.connect().ok()?;
-        output.set_read_timeout(Some(TIMEOUT)).ok()?;
-        let mut input = Input::new(output.try_clone().ok()?);
-        self.log_in(&mut input, &mut output).map_err(|error| *refusal = error).ok()?;
-        request(&mut output, &["INFO", "replication"]).ok()?;
+        let mut input = Input::new(self.connect(TIMEOUT).ok()?);
+        self.log_in(&mut input).map_err(|error| *refusal = error).ok()?;
+        request(input.source(), &["INFO", "replication"]).ok()?;
         let mut replication_id = None;
         loop {
             let line = std::str::from_utf8(input.line().ok()??).ok()?;
@@ -70,20 +68,9 @@ impl fmt::Display for Source {
     }
 }
 
-/// Connects to a server, with a timeout.
-pub fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
-    let mut result = Err(io::Error::new(ErrorKind::NotFound, "the host name does not resolve"));
-    for address in address.to_socket_addrs()? {
-        result = TcpStream::connect_timeout(&address, TIMEOUT);
-        if result.is_ok() {
-            break;
-        }
-    }
-    result
-}
-
-pub(super) fn request(output: &mut TcpStream, args: &[&str]) -> io::Result<()> {
-    output.write_all(&encode(args))
+pub(super) fn request(output: &mut dyn Write, args: &[&str]) -> io::Result<()> {
+    output.write_all(&encode(args))?;
+    output.flush()
 }
 
 /// Reads a reply of one line, or its error.

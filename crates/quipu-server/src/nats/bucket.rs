@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_nats::jetstream::Context;
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::object_store::{self, Object, ObjectStore};
-use async_nats::jetstream::stream::Stream;
+use async_nats::jetstream::stream::{Config, Stream};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use futures_util::StreamExt;
@@ -83,18 +83,24 @@ struct Listing {
 }
 
 impl Bucket {
+    /// Opens the bucket. A new one gets the replicas and the size limit of the stream `log`.
     pub(crate) async fn open(
         context: &Context,
         traffic: &Rc<Traffic>,
         name: &str,
-        replicas: usize,
+        log: &Config,
         site: Option<&str>,
     ) -> Result<Self, NatsError> {
         let objects = if let Ok(objects) = context.get_object_store(name).await {
             objects
         } else {
             let bucket = name.to_owned();
-            let config = object_store::Config { bucket, num_replicas: replicas, ..Default::default() };
+            let config = object_store::Config {
+                bucket,
+                num_replicas: log.num_replicas,
+                max_bytes: log.max_bytes,
+                ..Default::default()
+            };
             context.create_object_store(config).await.map_err(failed(NO_BUCKET))?
         };
         Ok(Self {

@@ -49,8 +49,10 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
+    /// Begins to read after `position`. `api` is the prefix of JetStream's subjects.
     pub(crate) async fn new(
         context: &Context,
+        api: &str,
         stream: &Stream<()>,
         position: u64,
     ) -> Result<Self, NatsError> {
@@ -67,7 +69,7 @@ impl Consumer {
         };
         let consumer = stream.create_consumer(config).await.map_err(failed(CANNOT_READ))?;
         let info = consumer.cached_info();
-        let subject = format!("$JS.API.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
+        let subject = format!("{api}.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
         let context = context.clone();
         let client = context.client();
         let inbox = client.new_inbox();

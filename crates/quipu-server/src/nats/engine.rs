@@ -16,8 +16,11 @@ use tokio::sync::{Mutex, watch};
 use super::bucket::Bucket;
 use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
+use super::login::add_credentials;
+use super::provision;
 use super::traffic::{MAX_WAIT, Traffic};
-use crate::config::network::SharedLog;
+use crate::config::network::{SharedLog, Tls};
+use crate::net::pem::certificate_problem;
 use crate::slots::Range;
 
 /// The name of the shared log if its address has none.
@@ -71,6 +74,8 @@ pub(crate) struct Engine {
     client: Client,
     name: String,
     directory: Option<String>,
+    /// The prefix of JetStream's subjects, which depends on the domain.
+    api: String,
     context: Context,
     stream: Stream<()>,
     bucket: Bucket,
@@ -149,20 +154,16 @@ pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
     Err(NatsError::new(format!("the stream {} has {found}, {cure}", config.name)))
 }
 
-/// Creates the stream of a shared log, unless it is there. Returns the number of its replicas.
-async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, NatsError> {
-    let config = Config {
-        name: stream.to_owned(),
+/// Returns the settings of the stream of a new shared log.
+fn new_stream(name: &str, settings: &SharedLog, about: &ServerInfo) -> Config {
+    Config {
+        name: format!("{name}-0"),
         subjects: vec![format!("{name}.0.*")],
         max_message_size: -1,
+        max_bytes: settings.max_bytes.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
         num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
         ..Config::default()
-    };
-    let found = context.get_or_create_stream(config).await;
-    let found = found.map_err(failed("NATS has no stream for the shared log"))?;
-    check_retention(&found.cached_info().config)?;
-    let replicas = found.cached_info().config.num_replicas;
-    check_replicas(&about.version, replicas).map(|()| replicas)
+    }
 }
 
 /// Refuses to begin a stream beside those of another number of ranges. It would differ from its cluster's.
@@ -195,11 +196,12 @@ async fn check_ranges(
 /// Opens a connection. `events` receives the reason if it ends.
 async fn open(
     settings: &SharedLog,
+    tls: &Tls,
     servers: &[String],
     site: NodeName,
     events: watch::Sender<Option<String>>,
 ) -> Result<Client, NatsError> {
-    let mut options = ConnectOptions::new()
+    let options = ConnectOptions::new()
         .name(format!("quipu {site}"))
         .connection_timeout(TIMEOUT)
         .request_timeout(Some(TIMEOUT))
@@ -214,17 +216,13 @@ async fn open(
             }
             std::future::ready(())
         });
-    if let Some(path) = &settings.credentials {
-        let unusable = |error| NatsError::new(format!("cannot use `{}`: {error}", path.display()));
-        options = options.credentials_file(path).await.map_err(unusable)?;
-    }
     let servers: Vec<ServerAddr> =
         servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
-    let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
-    if let Some((user, password)) = login {
-        options = options.user_and_password(decode(user), decode(password));
-    }
-    let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
+    let options = add_credentials(options, settings, tls, &servers)?;
+    let client = options.connect(servers).await.map_err(|error| match certificate_problem(&error) {
+        Some(problem) => NatsError::new(format!("no TLS with NATS: {problem}; see --tls-ca-cert-file")),
+        None => failed("no connection to NATS")(error),
+    })?;
     let max = client.max_payload();
     if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(
@@ -238,6 +236,7 @@ impl Engine {
     /// Connects to the shared log of a range, or to that of all keys.
     pub(crate) async fn connect(
         settings: &SharedLog,
+        tls: &Tls,
         site: NodeName,
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
@@ -248,24 +247,36 @@ impl Engine {
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
-        let client = open(settings, &servers, site, sender).await?;
-        let context =
-            |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
+        let client = open(settings, tls, &servers, site, sender).await?;
+        let api = settings
+            .domain
+            .as_ref()
+            .map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
+        let context = |timeout| {
+            ContextBuilder::new().api_prefix(&api).timeout(timeout).ack_timeout(timeout).build(client.clone())
+        };
         let setup = context(TIMEOUT);
         let context = context(MAX_WAIT);
         let traffic = Rc::new(Traffic::new(client.statistics()));
         let stream = format!("{name}-0");
         check_ranges(&setup, &family, &stream, range).await?;
-        let replicas = create(&setup, &name, &stream, &client.server_info()).await?;
+        let about = client.server_info();
+        // Each range has a stream and a bucket.
+        let streams = 2 * i64::from(range.map_or(1, |range| range.count));
+        let found =
+            Box::pin(provision::get_or_create(&setup, new_stream(&name, settings, &about), streams)).await?;
+        check_retention(&found)?;
+        check_replicas(&about.version, found.num_replicas)?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
         let author = (!settings.only_reads).then_some(site.as_str());
-        let bucket = traffic.wait(Bucket::open(&context, &traffic, &name, replicas, author)).await?;
+        let bucket = traffic.wait(Bucket::open(&context, &traffic, &name, &found, author)).await?;
         bucket.check().await?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             name,
             directory,
+            api,
             context,
             stream,
             bucket,
@@ -372,7 +383,7 @@ impl Engine {
             consumer
         } else {
             self.bucket.end_loading().await;
-            self.traffic.wait(Consumer::new(&self.context, &self.stream, after)).await?
+            self.traffic.wait(Consumer::new(&self.context, &self.api, &self.stream, after)).await?
         };
         reading.insert(consumer).read(&self.traffic).await
     }

@@ -1,6 +1,7 @@
 //! NATS JetStream as the engine of the shared log.
 //!
 //! - `engine.rs`: the connection. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
+//! - `login.rs` authenticates the connection, and `provision.rs` creates the stream.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
 //!
 //! Imports: `clock`, `config`, `net`, `slots`, `tasks`.
@@ -9,6 +10,8 @@ mod bucket;
 mod consumer;
 pub(crate) mod engine;
 pub(crate) mod error;
+mod login;
+mod provision;
 pub(crate) mod traffic;
 
 use std::cell::{Cell, RefCell};

@@ -1,7 +1,8 @@
 //! Sockets and wire formats, without any state of the server.
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
-//! - `unix.rs`: the Unix socket.
+//! - `pem.rs`: the files of certificates. `unix.rs`: the Unix socket.
+//! - `remote.rs`: the blocking client of a Redis-compatible server.
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //!
@@ -9,6 +10,8 @@
 
 pub(crate) mod framing;
 pub(crate) mod limits;
+pub(crate) mod pem;
+pub(crate) mod remote;
 pub(crate) mod resp;
 pub(crate) mod signal;
 pub(crate) mod stream;

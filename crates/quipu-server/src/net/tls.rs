@@ -2,8 +2,7 @@
 //!
 //! They are read again when the files change, so a renewed certificate needs no restart.
 
-use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -13,19 +12,17 @@ use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{
-    ClientConfig, ClientConnection, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
-    SignatureScheme, StreamOwned,
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+    SupportedProtocolVersion, version,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::pem::{self, certificate_problem, unusable};
 use crate::config::network::{Tls, TlsRule};
-
-/// The first byte of an alert in TLS.
-pub(crate) const ALERT: u8 = 0x15;
 
 /// The certificates as connections need them.
 #[derive(Clone, Default)]
@@ -36,6 +33,11 @@ pub(crate) struct Certificates {
 
 impl Certificates {
     pub(crate) fn load(tls: &Tls) -> Result<Self, String> {
+        match (&tls.client_cert_file, &tls.client_key_file) {
+            (Some(cert), Some(key)) => _ = pem::identity(cert, key)?,
+            (None, None) => {}
+            _ => return Err("--tls-client-cert-file and --tls-client-key-file need each other".to_owned()),
+        }
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
             (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
@@ -44,16 +46,8 @@ impl Certificates {
             _ => return Err("TLS needs --tls-cert-file and --tls-key-file".to_owned()),
         };
         let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
-        let connector = match (tls.cluster, &tls.ca_cert_file) {
-            (TlsRule::No, _) => None,
-            (_, None) => return Err("--tls-cluster needs --tls-ca-cert-file".to_owned()),
-            (_, Some(file)) => {
-                let mut config = client_config(file, Some((cert_file, key_file)))?;
-                // A site without TLS takes the first message for a line; this ends it, so it replies.
-                config.alpn_protocols = vec![b"\n".to_vec()];
-                Some(Arc::new(config).into())
-            }
-        };
+        let connector =
+            if tls.cluster == TlsRule::No { None } else { Some(Arc::new(link_config(tls)?).into()) };
         Ok(Self { acceptor, connector })
     }
 
@@ -69,31 +63,52 @@ impl Certificates {
 
 fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, String> {
     let builder = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(&versions(tls)?)
         .map_err(|error| error.to_string())?;
     let rule = match tls.auth_clients() {
         // Sites have certificates, although clients need none.
         TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
         rule => rule,
     };
-    let builder = match (rule, &tls.ca_cert_file) {
+    let builder = match (rule, &*tls.authorities()) {
         (TlsRule::No, _) => builder.with_no_client_auth(),
-        (_, None) => {
+        (_, []) => {
             return Err("client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned());
         }
-        (rule, Some(file)) => {
-            let verifier = WebPkiClientVerifier::builder_with_provider(authorities(file)?, provider());
+        (rule, paths) => {
+            let verifier =
+                WebPkiClientVerifier::builder_with_provider(pem::authorities(paths)?.into(), provider());
             let verifier = if rule == TlsRule::Yes { verifier } else { verifier.allow_unauthenticated() };
-            builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(file, error))?)
+            builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(paths[0], error))?)
         }
     };
-    let config = builder.with_single_cert(certificates(cert_file)?, private_key(key_file)?);
-    config.map_err(|error| unusable(cert_file, error))
+    Ok(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(cert_file, key_file)?))))
 }
 
-pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 3] {
-    [&tls.cert_file, &tls.key_file, &tls.ca_cert_file]
-        .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())
+/// Returns the versions that `tls-protocols` allows. Those before 1.2 are never used.
+fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    let names = tls.protocols.to_ascii_lowercase();
+    let is_allowed = |name| names.is_empty() || names.split([' ', ',']).any(|allowed| allowed == name);
+    let all = [("tlsv1.3", &version::TLS13), ("tlsv1.2", &version::TLS12)];
+    let versions: Vec<_> =
+        all.into_iter().filter_map(|(name, version)| is_allowed(name).then_some(version)).collect();
+    if versions.is_empty() {
+        Err("--tls-protocols must include TLSv1.2 or TLSv1.3".to_owned())
+    } else {
+        Ok(versions)
+    }
+}
+
+pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 6] {
+    [
+        &tls.cert_file,
+        &tls.key_file,
+        &tls.ca_cert_file,
+        &tls.ca_cert_dir,
+        &tls.client_cert_file,
+        &tls.client_key_file,
+    ]
+    .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -105,60 +120,62 @@ pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), &'static str> {
     provider().secure_random.fill(bytes).map_err(|_| "ERR the system has no random numbers")
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let certificates = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match certificates {
-        Ok(certificates) if certificates.is_empty() => Err(unusable(file, "it has no certificate")),
-        other => other.map_err(|error| unusable(file, error)),
+/// Returns the settings of links to other sites. Fails if those sites could not verify this one.
+fn link_config(tls: &Tls) -> Result<ClientConfig, String> {
+    if tls.authorities().is_empty() {
+        return Err("--tls-cluster needs --tls-ca-cert-file".to_owned());
     }
+    for (cert_file, key_file) in
+        tls.cert_file.as_deref().zip(tls.key_file.as_deref()).into_iter().chain(tls.client_identity())
+    {
+        if let Err(error) = ParsedCertificate::try_from(&pem::identity(cert_file, key_file)?.cert[0]) {
+            let problem = certificate_problem(&error).unwrap_or("the certificate is malformed");
+            return Err(unusable(cert_file, format!("with --tls-cluster, {problem}")));
+        }
+    }
+    let mut config = redis_config(tls)?;
+    // A site without TLS takes the first message for a line; this ends it, so it replies.
+    config.alpn_protocols = vec![b"\n".to_vec()];
+    Ok(config)
 }
 
-fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))
+/// Returns the settings of connections to a Redis-compatible server. Its certificate must be signed by one of
+/// the given authorities. Without any, it must be signed by one of the system's, and name the server.
+pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, String> {
+    let paths = tls.authorities();
+    let mut config =
+        named_config(tls, if paths.is_empty() { system_authorities() } else { RootCertStore::empty() })?;
+    if !paths.is_empty() {
+        let algorithms = provider().signature_verification_algorithms;
+        config.dangerous().set_certificate_verifier(Arc::new(AnyName {
+            authorities: pem::authorities(&paths)?,
+            algorithms,
+        }));
+    }
+    Ok(config)
 }
 
-fn authorities(file: &Path) -> Result<Arc<RootCertStore>, String> {
+/// Returns the settings of connections to NATS, whose certificate must name it. The given authorities add to
+/// the system's, because they may be meant only for clients.
+pub(crate) fn nats_config(tls: &Tls) -> Result<ClientConfig, String> {
+    let mut roots = pem::authorities(&tls.authorities())?;
+    roots.roots.extend(system_authorities().roots);
+    named_config(tls, roots)
+}
+
+/// Returns settings that check the server's name, and present this end's certificate if it is requested.
+fn named_config(tls: &Tls, roots: RootCertStore) -> Result<ClientConfig, String> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?);
+    let builder = builder.map_err(|error| error.to_string())?.with_root_certificates(roots);
+    let Some((cert_file, key_file)) = tls.client_identity() else { return Ok(builder.with_no_client_auth()) };
+    Ok(builder
+        .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(cert_file, key_file)?))))
+}
+
+fn system_authorities() -> RootCertStore {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(file)? {
-        roots.add(certificate).map_err(|error| unusable(file, error))?;
-    }
-    Ok(Arc::new(roots))
-}
-
-/// Returns the settings with which a program connects to a server. `identity` is its certificate and key.
-fn client_config(authorities_file: &Path, identity: Option<(&Path, &Path)>) -> Result<ClientConfig, String> {
-    let algorithms = provider().signature_verification_algorithms;
-    let verifier = AnyName { authorities: authorities(authorities_file)?, algorithms };
-    let builder = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some((cert_file, key_file)) = identity else { return Ok(builder.with_no_client_auth()) };
-    let config = builder.with_client_auth_cert(certificates(cert_file)?, private_key(key_file)?);
-    config.map_err(|error| unusable(cert_file, error))
-}
-
-/// Connects a program to a server with TLS. `identity` is the program's certificate and key.
-///
-/// # Errors
-/// Files that cannot be used, or a server that cannot be reached.
-pub fn connect(
-    address: &str,
-    authorities_file: &Path,
-    identity: Option<(&Path, &Path)>,
-) -> io::Result<impl Read + Write + use<>> {
-    let config = client_config(authorities_file, identity)
-        .map_err(|problem| io::Error::new(io::ErrorKind::InvalidInput, problem))?;
-    let connection = ClientConnection::new(Arc::new(config), name_of(address)).map_err(io::Error::other)?;
-    Ok(StreamOwned::new(connection, TcpStream::connect(address)?))
-}
-
-/// Returns the error for a reply that is not RESP. A TLS-only port begins it with an alert's first byte.
-pub fn unreadable(first: u8) -> io::Error {
-    let problem =
-        if first == ALERT { "the port accepts only TLS" } else { "the reply is not in the Redis protocol" };
-    io::Error::new(io::ErrorKind::InvalidData, problem)
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots
 }
 
 /// Returns the name of a server for the first message of a connection. Proxies can use it.
@@ -170,7 +187,7 @@ pub(crate) fn name_of(address: &str) -> ServerName<'static> {
 /// Accepts any name in a trusted certificate, as Redis does between servers and in `redis-cli`.
 #[derive(Debug)]
 struct AnyName {
-    authorities: Arc<RootCertStore>,
+    authorities: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -216,8 +233,4 @@ impl ServerCertVerifier for AnyName {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
-}
-
-fn unusable(file: &Path, error: impl std::fmt::Display) -> String {
-    format!("cannot use `{}`: {error}", file.display())
 }

@@ -21,6 +21,8 @@ pub(crate) struct Client {
     pub(crate) profile: Profile,
     pub(crate) buffers: Buffers,
     ip: Option<IpAddr>,
+    /// True for a thread of this process. It is logged in from the start.
+    is_own: bool,
     connected_at: u64,
     last_input_at: Cell<u64>,
     /// A second, and the number of commands in it, if that is limited.
@@ -94,6 +96,15 @@ impl Client {
             last_input_at: now.into(),
             ..Self::default()
         }
+    }
+
+    /// Describes the connection through which `REPLICAOF` writes as a user.
+    pub(crate) fn of_replication(user: &str, now: u64) -> Self {
+        Self { is_own: true, ..Self::over_unix_socket("replicaof", user, now) }
+    }
+
+    pub(crate) const fn is_own(&self) -> bool {
+        self.is_own
     }
 
     pub(crate) fn user(&self) -> Ref<'_, String> {

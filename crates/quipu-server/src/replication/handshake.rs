@@ -24,6 +24,7 @@ use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
 use crate::net::framing::{COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout};
+use crate::net::pem::certificate_problem;
 use crate::net::resp::encode;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
 use crate::net::tls::name_of;
@@ -176,7 +177,10 @@ pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<
     match with_timeout(connector.connect(name_of(address), socket)).await {
         Ok(stream) => encrypted(stream.into()),
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
-        Err(error) => Err(io::Error::new(error.kind(), format!("no TLS: {error}"))),
+        Err(error) => {
+            let cause = certificate_problem(&error).map(|cause| format!(" ({cause})")).unwrap_or_default();
+            Err(io::Error::new(error.kind(), format!("no TLS: {error}{cause}")))
+        }
     }
 }
 

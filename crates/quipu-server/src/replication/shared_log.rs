@@ -74,8 +74,9 @@ async fn begin(
 ) -> Result<Option<Rc<NatsSession>>, ShardMoved> {
     let site = shard.get()?.site.name();
     let range = shard.global().config.range(shard.range());
+    let tls = shard.global().config.tls.clone();
     let connect = async {
-        let engine = Box::pin(Engine::connect(shared_log, site, range)).await?;
+        let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
         let state = engine.state().await?;
         let removed = engine.removed().await?;
         Ok::<_, NatsError>((engine, state, removed))

@@ -16,8 +16,8 @@ use std::rc::Rc;
 
 use quipu_site::TopicKind;
 use quipu_store::Store;
-use tokio::net::TcpStream;
-use tokio::sync::Notify;
+use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::{Notify, mpsc};
 
 use crate::acl::{Acl, Catalog, DEFAULT};
 use crate::clock;
@@ -27,6 +27,7 @@ use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::Counters;
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
+use crate::net::pem::certificate_problem;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
@@ -51,6 +52,8 @@ pub(crate) struct Server {
     pub(crate) slow: SlowLog,
     pub(crate) command_stats: CommandStats,
     pub(crate) startup: Startup,
+    /// Takes connections from threads of this process, each with the user that it is logged in as.
+    pub(crate) own_connections: mpsc::Sender<(UnixStream, String)>,
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
     merged: Merged,
@@ -73,6 +76,7 @@ impl Server {
         catalog: &'static Catalog,
         certificates: Certificates,
         startup: Startup,
+        own_connections: mpsc::Sender<(UnixStream, String)>,
     ) -> Self {
         let Global { config, broker, .. } = &mut global;
         let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, broker));
@@ -87,6 +91,7 @@ impl Server {
             slow: SlowLog::default(),
             command_stats: CommandStats::default(),
             startup,
+            own_connections,
             stop: Rc::default(),
             merged: Vec::new(),
         }
@@ -172,6 +177,14 @@ impl Server {
     pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, &'static str> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
+    }
+
+    /// Removes a client whose connection could not begin. Logs the cause if it is the client's certificate.
+    pub(crate) fn drop_unopened(&mut self, client: &Client, error: &std::io::Error) {
+        self.global.clients.remove(client);
+        if let Some(problem) = certificate_problem(error) {
+            self.global.logger.link_state("a TLS client", problem);
+        }
     }
 
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.

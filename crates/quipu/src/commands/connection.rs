@@ -1,107 +1,47 @@
-//! A client of a running server.
+//! The flags with which a command reaches a running server.
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::ffi::OsStr;
+use std::fmt::Display;
+use std::io::{self, ErrorKind};
+use std::marker::PhantomData;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::str::FromStr;
 
-use clap::Args;
-use quipu_server::{connect, unreadable};
+use clap::builder::TypedValueParser;
+use clap::{Arg, Args, Command};
+use quipu_server::{Location, Remote, ServerUrl, Tls, certificate_problem};
 
 use crate::exit::Exit;
-
-/// A connection to a server. Errors of the kind [`ErrorKind::Other`] are replies of the server.
-pub(super) struct Connection<S = TcpStream>(BufReader<S>);
-
-impl Connection {
-    pub(super) fn open(address: impl ToSocketAddrs) -> io::Result<Self> {
-        TcpStream::connect(address).map(Self::new)
-    }
-
-    /// Limits the time that the server may take for a reply.
-    pub(super) fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        self.0.get_ref().set_read_timeout(Some(patience))
-    }
-}
-
-impl<S: Read + Write> Connection<S> {
-    pub(super) fn new(stream: S) -> Self {
-        Self(BufReader::new(stream))
-    }
-
-    /// Sends a command and returns the texts and numbers of its reply in order. Null has none.
-    pub(super) fn ask(&mut self, words: &[&str]) -> io::Result<Vec<String>> {
-        let mut request = Vec::new();
-        write!(request, "*{}\r\n", words.len())?;
-        words.iter().try_for_each(|word| write!(request, "${}\r\n{word}\r\n", word.len()))?;
-        self.0.get_mut().write_all(&request)?;
-        self.0.get_mut().flush()?;
-        let mut parts = Vec::new();
-        self.read(&mut parts)?;
-        Ok(parts)
-    }
-
-    fn read(&mut self, parts: &mut Vec<String>) -> io::Result<()> {
-        let mut line = String::new();
-        self.0.read_line(&mut line)?;
-        let line = line.trim_end();
-        let Some((mark, rest)) = line.split_at_checked(1) else {
-            return Err(ErrorKind::UnexpectedEof.into());
-        };
-        let length = || rest.parse::<usize>().map_err(io::Error::other);
-        match mark {
-            "*" | "$" if rest == "-1" => {}
-            "*" => (0..length()?).try_for_each(|_| self.read(parts))?,
-            "$" => {
-                let mut text = vec![0; length()? + 2];
-                self.0.read_exact(&mut text)?;
-                text.truncate(text.len() - 2);
-                parts.push(String::from_utf8_lossy(&text).into_owned());
-            }
-            "-" => return Err(io::Error::other(rest.to_owned())),
-            "+" | ":" => parts.push(rest.to_owned()),
-            _ => return Err(unreadable(line.as_bytes()[0])),
-        }
-        Ok(())
-    }
-}
-
-/// The address and password of a running server.
-#[derive(Args, Clone, Debug)]
-pub(super) struct Server {
-    /// Address of any server in the cluster
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
-    pub(super) server: String,
-    /// Password of the server
-    #[arg(long, value_name = "PASSWORD", env = "QUIPU_REQUIREPASS", hide_env_values = true)]
-    pub(super) requirepass: Option<String>,
-}
-
-/// Longest time in which a server must reply. A command for the home fails after 10 seconds.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Parts of errors, with the cause and the cure.
 const CURES: [(&str, &str); 5] = [
     ("NOAUTH", "requires a password: set --requirepass"),
-    ("accepts only TLS", "accepts only TLS: set --cacert"),
+    ("accepts only TLS", "accepts only TLS: set --cacert, or use a rediss:// address"),
     ("CertificateRequired", "requires a certificate: set --cert and --key"),
-    ("UnknownIssuer", "has a certificate that is not signed by a CA in --cacert"),
-    ("InvalidContentType", "does not use TLS: omit --cacert"),
+    (
+        "UnknownIssuer",
+        "has a certificate that is not signed by a CA in --cacert, or without it, by one of the system's",
+    ),
+    ("InvalidContentType", "does not use TLS: omit --cacert, and use no rediss:// address"),
 ];
 
-/// The same, with what encrypted connections and users need.
+/// The address of a running server, with the login and the certificates for it.
 #[derive(Args, Clone, Debug)]
 pub(super) struct Access {
-    #[command(flatten)]
-    server: Server,
-    /// User to authenticate as
-    #[arg(long, value_name = "NAME", default_value = "default")]
-    user: String,
-    /// Use TLS, and trust the CA certificates in this file
+    /// Any server in the cluster: HOST:PORT, a Unix socket, or a URL such as `rediss://USER:PASSWORD@HOST:PORT`
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:6379", value_parser = Unechoed::<ServerUrl>::new())]
+    server: ServerUrl,
+    /// Password of the server, unless the URL has one
+    #[arg(long, value_name = "PASSWORD", env = "QUIPU_REQUIREPASS", hide_env_values = true)]
+    requirepass: Option<String>,
+    /// User to authenticate as, unless the URL has one [default: default]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Use TLS, and trust the CA certificates in this file instead of the system's
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
-    /// Client certificate, if the server requires one
-    #[arg(long, value_name = "FILE", requires_all = ["key", "cacert"])]
+    /// Use TLS with this client certificate
+    #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
     /// Private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
@@ -109,16 +49,45 @@ pub(super) struct Access {
 }
 
 impl Access {
-    /// Returns the server's address, for messages.
+    /// Returns the server's address without the login, for messages.
     pub(super) fn address(&self) -> String {
-        self.server.server.clone()
+        self.server.location.to_string()
+    }
+
+    /// Returns the database that the URL names, or 0.
+    pub(super) const fn database(&self) -> u32 {
+        self.server.database
     }
 
     /// Returns the same access to the server at another `HOST:PORT`.
     pub(super) fn at(&self, address: &str) -> Self {
         let mut access = self.clone();
-        address.clone_into(&mut access.server.server);
+        access.server.location = Location::Tcp(address.to_owned());
         access
+    }
+
+    /// Returns the access to another server. What its URL leaves out is taken from this one.
+    pub(super) fn to(&self, other: &ServerUrl) -> Self {
+        let login = if other.password.is_empty() { &self.server } else { other };
+        let uses_tls = other.uses_tls || self.server.uses_tls;
+        Self {
+            server: ServerUrl { location: other.location.clone(), uses_tls, ..login.clone() },
+            ..self.clone()
+        }
+    }
+
+    /// Returns the server with its login. Fails if a certificate or a key cannot be used.
+    pub(super) fn remote(&self) -> io::Result<Remote> {
+        let ServerUrl { location, uses_tls, user, password, .. } = &self.server;
+        let [user, password] = [(user, &self.user), (password, &self.requirepass)]
+            .map(|(in_url, flag)| flag.as_ref().filter(|_| in_url.is_empty()).unwrap_or(in_url));
+        let remote = Remote::new(location.clone()).with_login(user, password);
+        let Self { cacert, cert, key, .. } = self.clone();
+        if !uses_tls && cacert.is_none() && cert.is_none() {
+            return Ok(remote);
+        }
+        let tls = Tls { ca_cert_file: cacert, cert_file: cert, key_file: key, ..Tls::default() };
+        remote.with_tls(&tls).map_err(|problem| io::Error::new(ErrorKind::InvalidInput, problem))
     }
 
     /// Sends a command and returns the texts and numbers of its reply in order.
@@ -126,36 +95,46 @@ impl Access {
         self.call(words).map_err(|error| Exit::usage(self.problem(&error)))
     }
 
+    /// Does the same. Errors of the kind [`ErrorKind::Other`] are replies of the server.
     pub(super) fn call(&self, words: &[&str]) -> io::Result<Vec<String>> {
-        if let Some(authorities) = &self.cacert {
-            let identity = self.cert.as_deref().zip(self.key.as_deref());
-            return self.talk(Connection::new(connect(&self.server.server, authorities, identity)?), words);
-        }
-        let connection = Connection::open(&self.server.server)?;
-        connection.set_patience(REPLY_TIMEOUT)?;
-        self.talk(connection, words)
-    }
-
-    fn talk<S: Read + Write>(
-        &self,
-        mut connection: Connection<S>,
-        words: &[&str],
-    ) -> io::Result<Vec<String>> {
-        if let Some(password) = self.server.requirepass.as_ref().filter(|password| !password.is_empty()) {
-            connection.ask(&["AUTH", &self.user, password])?;
-        }
-        connection.ask(words)
+        self.remote()?.open()?.ask(words)
     }
 
     /// Describes an error of the connection, or one that the server has replied with.
     pub(super) fn problem(&self, error: &io::Error) -> String {
-        let (server, text) = (&self.server.server, error.to_string());
+        let (server, text) = (self.address(), error.to_string());
         if let Some((_, cure)) = CURES.iter().find(|(part, _)| text.contains(part)) {
-            format!("{server} {cure}")
-        } else if error.kind() == ErrorKind::Other {
-            format!("{server} refuses: {text}")
-        } else {
-            format!("no answer from {server}: {text}")
+            return format!("{server} {cure}");
         }
+        match (error.kind(), certificate_problem(error)) {
+            (ErrorKind::Other, _) => format!("{server} refuses: {text}"),
+            (ErrorKind::InvalidInput, _) => format!("cannot connect to {server}: {text}"),
+            (_, Some(problem)) => format!("no TLS with {server}: {problem}"),
+            _ => format!("no answer from {server}: {text}"),
+        }
+    }
+}
+
+/// Parses a value that may contain a password. Unlike clap's own errors, its errors do not repeat the value.
+#[derive(Clone)]
+pub(super) struct Unechoed<T>(PhantomData<T>);
+
+impl<T> Unechoed<T> {
+    pub(super) const fn new() -> Self {
+        Self(PhantomData)
+    }
+}
+
+impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser for Unechoed<T> {
+    type Value = T;
+
+    fn parse_ref(&self, _: &Command, arg: Option<&Arg>, value: &OsStr) -> Result<T, clap::Error> {
+        value.to_string_lossy().parse().map_err(|problem| {
+            let message = format!(
+                "invalid value for --{}: {problem}\n",
+                arg.and_then(Arg::get_long).unwrap_or_default()
+            );
+            clap::Error::raw(clap::error::ErrorKind::ValueValidation, message)
+        })
     }
 }

@@ -10,9 +10,10 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::migration::{Import, ImportError, Summary, connect, import_files, with_slots};
+use quipu_server::Remote;
+use quipu_server::migration::{Import, ImportError, Summary, import_files, with_slots};
 
-use super::connection::{Connection, Server};
+use super::connection::Access;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, complain, present, say};
@@ -34,30 +35,36 @@ pub struct ImportCommand {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    server: Server,
+    access: Access,
 }
 
 const EXAMPLES: &str = "\
 Examples:
   quipu import /var/lib/redis/dump.rdb
-  quipu import /var/lib/redis/appendonlydir --server 127.0.0.1:7001 --replace";
+  quipu import /var/lib/redis/appendonlydir --server 127.0.0.1:7001 --replace
+  quipu import dump.rdb --server rediss://admin:PASSWORD@cache.example:6380";
 
 impl ImportCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        if self.access.database() != 0 {
+            return Err(Exit::usage(
+                "keys keep the databases that they have in the file: remove the number from --server",
+            ));
+        }
         let begin = present();
         interrupt::listen_with_sigterm();
         let (mut line, mut summary, mut result) = (LiveLine::new(), Summary::default(), Ok(()));
-        for (address, slots) in self.servers()? {
-            let server = connect(&address)
-                .map_err(|error| Exit::usage(format!("no answer from {address}: {error}")))?;
-            let mut import = Import::new(server, self.server.requirepass.as_deref(), self.replace)
-                .map_err(|error| Exit::usage(error.to_string()))?;
+        for (access, slots) in self.servers()? {
+            let failed = |error| Exit::usage(access.problem(&error));
+            let remote = access.remote().map_err(failed)?;
+            let mut server = remote.open().map_err(failed)?;
+            server.wait_while_alive(&remote).map_err(failed)?;
+            let mut import = Import::new(server, self.replace).map_err(Exit::usage)?;
             if let Some(slots) = slots {
                 import.take_only(slots);
             }
             let (_running, end) = channel();
-            let password = self.server.requirepass.clone().unwrap_or_default();
-            thread::spawn(move || watch(&address, &password, &end));
+            thread::spawn(move || watch(&access.address(), &remote, &end));
             result = self.import(&mut import, &mut line);
             summary.add(import.summary());
             if result.is_err() || interrupt::is_asked() {
@@ -80,9 +87,6 @@ impl ImportCommand {
 /// Time between two looks at a server that may not be able to write.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Time for the server's first replies.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
 /// The number of slots of a cluster.
 const SLOTS: usize = 16_384;
 
@@ -91,22 +95,12 @@ type Slots = Vec<RangeInclusive<u16>>;
 
 impl ImportCommand {
     /// Returns the server, or all servers of its cluster, each with the slots of its keys.
-    fn servers(&self) -> Result<Vec<(String, Option<Slots>)>, Exit> {
-        let address = &self.server.server;
-        let failed = |error| Exit::usage(format!("no answer from {address}: {error}"));
-        let mut connection = Connection::new(connect(address).map_err(failed)?);
-        connection.set_patience(TIMEOUT).map_err(failed)?;
-        if let Some(password) = self.server.requirepass.as_ref().filter(|password| !password.is_empty()) {
-            // If it is wrong, the import says so.
-            let _ = connection.ask(&["AUTH", password]);
-        }
-        let nodes = match connection.ask(&["CLUSTER", "NODES"]) {
+    fn servers(&self) -> Result<Vec<(Access, Option<Slots>)>, Exit> {
+        let nodes = match self.access.call(&["CLUSTER", "NODES"]) {
             Ok(nodes) => nodes.concat(),
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                return Err(failed(error));
-            }
-            // A server without a cluster refuses. The import reports all other errors.
-            Err(_) => return Ok(vec![(address.clone(), None)]),
+            // A server without a cluster refuses. The import reports all other refusals.
+            Err(error) if error.kind() == ErrorKind::Other => return Ok(vec![(self.access.clone(), None)]),
+            Err(error) => return Err(Exit::usage(self.access.problem(&error))),
         };
         let servers: Vec<_> = nodes.lines().filter_map(with_slots).collect();
         let served: usize = servers.iter().flat_map(|(_, slots)| slots).map(ExactSizeIterator::len).sum();
@@ -115,7 +109,7 @@ impl ImportCommand {
                 "the cluster serves {served} of {SLOTS} slots: start all its servers first"
             )));
         }
-        Ok(servers.into_iter().map(|(address, slots)| (address, Some(slots))).collect())
+        Ok(servers.into_iter().map(|(address, slots)| (self.access.at(&address), Some(slots))).collect())
     }
 
     fn import(&self, import: &mut Import, line: &mut LiveLine) -> Result<(), ImportError> {
@@ -128,13 +122,10 @@ impl ImportCommand {
 }
 
 /// Says why an import stands still, until it has ended. A server that cannot write its log replies to earlier writes only when it can.
-fn watch(address: &str, password: &str, end: &Receiver<()>) {
+fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
     let refusal = || {
-        let mut connection = Connection::new(connect(address)?);
-        connection.set_patience(LOOK_EVERY)?;
-        if !password.is_empty() {
-            connection.ask(&["AUTH", password])?;
-        }
+        let mut connection = remote.open()?;
+        connection.set_timeout(LOOK_EVERY)?;
         // This write changes nothing.
         connection.ask(&["SETRANGE", "", "0", ""])
     };

@@ -26,6 +26,7 @@ use quipu_server::{
     Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket, serve,
 };
 
+use super::connection::Unechoed;
 use crate::exit::Exit;
 use crate::memory::{allocated, spawn_purger};
 use crate::terminal::say;
@@ -41,7 +42,7 @@ use sources::Combined;
 use tls::TlsFlags;
 use tunables::TunableFlags;
 use values::{
-    Address, Given, Interfaces, Memory, PrefixMode, SiteName, first, first_list, resolve, value, values,
+    Address, Given, Interfaces, Memory, Peer, PrefixMode, SiteName, first, first_list, resolve, value, values,
 };
 
 /// Run a Redis-compatible server with active-active replication.
@@ -99,7 +100,7 @@ struct Settings {
     #[arg(long, value_name = "MODE", env = "QUIPU_UNIXSOCKETPERM", help_heading = NETWORK)]
     unixsocketperm: Option<Given<Permissions>>,
     /// Address at which other sites reach this one [default: the first --bind with the port]
-    #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE", help_heading = NETWORK)]
+    #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE", value_parser = Unechoed::<Given<Address>>::new(), help_heading = NETWORK)]
     announce: Option<Given<Address>>,
     #[command(flatten)]
     http: HttpFlags,
@@ -107,15 +108,19 @@ struct Settings {
     /// [default: a random one, kept in the data directory]
     #[arg(long, value_name = "NAME", env = "QUIPU_SITE", help_heading = REPLICATION)]
     site: Option<Given<SiteName>>,
-    /// Address of any site in the cluster to join; repeatable
+    /// Address of any site in the cluster to join, or its `redis://` or `rediss://` URL; repeatable
+    ///
+    /// New sites that all have the same list of all their addresses form one cluster.
     #[arg(
         long,
         value_name = "HOST:PORT",
         env = "QUIPU_PEER",
+        hide_env_values = true,
+        value_parser = Unechoed::<Given<Peer>>::new(),
         value_delimiter = ',',
         help_heading = REPLICATION
     )]
-    peer: Vec<Given<Address>>,
+    peer: Vec<Given<Peer>>,
     /// Which commands run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong (all, as on
     /// one Redis) [default: decisions]
     ///
@@ -305,7 +310,7 @@ impl Settings {
             or_next_port: port.is_none(),
             unix_socket: value(self.unixsocket).map(|path| UnixSocket { path, mode }),
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
-            peers: values(self.peer).into_iter().map(|address| address.0).collect(),
+            peers: values(self.peer).into_iter().map(|peer| peer.0.location.to_string()).collect(),
             modes: values(self.consistency)
                 .into_iter()
                 .map(|PrefixMode(prefix, mode)| (prefix, mode))

@@ -7,8 +7,9 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use clap::Args;
+use quipu_server::ServerUrl;
 
-use super::connection::Access;
+use super::connection::{Access, Unechoed};
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, present, say};
 pub use home::HomeCommand;
@@ -48,8 +49,8 @@ pub struct MoveCommand {
     /// Number of the range
     range: u16,
     /// Server that receives the range; --server is the one that holds it now
-    #[arg(long, value_name = "HOST:PORT")]
-    to: String,
+    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed::<ServerUrl>::new())]
+    to: ServerUrl,
     #[command(flatten)]
     access: Access,
 }
@@ -89,7 +90,7 @@ impl MoveCommand {
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let (range, from) = (self.range.to_string(), &self.access);
-        let to = from.at(&self.to);
+        let to = from.to(&self.to);
         let id = ["CLUSTER", "MYID"];
         if from.ask(&id)? == to.ask(&id)? {
             return Err(Exit::usage("--server and --to are the same server"));
@@ -114,9 +115,9 @@ impl MoveCommand {
                 return Err(problem);
             }
             if !to.held()?.contains(&range) {
-                return Err(Exit::usage(format!("{} cannot take range {range}: see its log", self.to)));
+                return Err(Exit::usage(format!("{} cannot take range {range}: see its log", to.address())));
             }
-            line.tell(|| format!("{} is receiving range {range}", self.to));
+            line.tell(|| format!("{} is receiving range {range}", to.address()));
             sleep(LOOK);
         }
         while from.still_has(&range)? {
@@ -127,7 +128,7 @@ impl MoveCommand {
             sleep(LOOK);
         }
         line.finish();
-        say(format!("{} holds range {range}", self.to));
+        say(format!("{} holds range {range}", to.address()));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -8,6 +8,7 @@
 mod arguments;
 mod blocking;
 mod buffers;
+mod certificates;
 mod client;
 mod clients;
 mod clocks;
@@ -29,6 +30,7 @@ mod messages;
 mod metrics;
 mod migration;
 mod nats;
+mod nats_setups;
 mod process;
 mod prometheus;
 mod protocol;
@@ -49,6 +51,7 @@ mod tls;
 mod tools;
 mod tracking;
 mod upgrade;
+mod urls;
 mod users;
 
 use std::ffi::{OsStr, OsString};

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
-use crate::{Client, TempDir, program, wait_for};
+use crate::{Client, TempDir, program, tool, wait_for};
 
 pub(crate) struct Process {
     child: Child,
@@ -24,6 +24,28 @@ impl Process {
     pub(crate) fn serve(dir: &TempDir, options: &str) -> Self {
         let arguments: Vec<_> = ["serve"].into_iter().chain(options.split_whitespace()).collect();
         Self::spawn(dir, "serve", &arguments, &[])
+    }
+
+    /// Starts another program, with arguments that are separated by spaces.
+    pub(crate) fn of_tool(dir: &TempDir, name: &str, arguments: &str) -> Self {
+        let output = dir.0.join(format!("{name}.out"));
+        let file = File::options().create(true).append(true).open(&output).unwrap();
+        let mut command = Command::new(tool(name));
+        command.args(arguments.split_whitespace()).current_dir(&dir.0).stdout(file.try_clone().unwrap());
+        Self { child: command.stderr(file).spawn().unwrap(), output }
+    }
+
+    /// Runs a command of `quipu` to its end, and returns its exit code and its output.
+    pub(crate) fn run(dir: &TempDir, line: &str) -> (Option<i32>, String) {
+        let mut command = Command::new(program());
+        // The system's authorities are those of the test.
+        command
+            .args(line.split_whitespace())
+            .current_dir(&dir.0)
+            .env("SSL_CERT_FILE", "ca.crt")
+            .env_remove("SSL_CERT_DIR");
+        let output = command.output().unwrap();
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     }
 
     pub(crate) fn id(&self) -> u32 {

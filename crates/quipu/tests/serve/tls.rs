@@ -125,7 +125,7 @@ fn commands_say_what_a_port_with_tls_needs() {
         ("members", site.port, "accepts only TLS: set --cacert"),
         ("home paris", site.port, "accepts only TLS: set --cacert"),
         ("forget tokyo", site.port, "accepts only TLS: set --cacert"),
-        ("import dump.rdb", site.port, "the port accepts only TLS"),
+        ("import dump.rdb", site.port, "accepts only TLS: set --cacert"),
         ("members --cacert ca.crt", site.port, "requires a certificate: set --cert and --key"),
         ("members --cacert client.crt", site.port, "not signed by a CA in --cacert"),
         ("members --cacert ca.crt", plain.port, "does not use TLS: omit --cacert"),

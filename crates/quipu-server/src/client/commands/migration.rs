@@ -6,11 +6,14 @@ use quipu_site::Wal;
 use quipu_store::Output;
 
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
+use crate::acl::DEFAULT;
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
+use crate::config::url::Location;
 use crate::migration::follow::{Loopback, SyncStage};
 use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
+use crate::net::remote::Remote;
 use crate::server::Server;
 use crate::shard::Shard;
 
@@ -88,6 +91,12 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
         return Ok(Response::Written);
     }
     let host = text(args[0]);
+    if host.contains(['/', '@']) {
+        return Err(
+            "ERR give a host name, not a URL: set masteruser, masterauth and tls-replication with CONFIG SET"
+                .into(),
+        );
+    }
     let port =
         integer(args[1]).ok().and_then(|port| u16::try_from(port).ok()).ok_or("ERR Invalid master port")?;
     if let Some(Following { source, .. }) =
@@ -103,13 +112,33 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
     if server.shards.iter().any(|shard| !shard.site.store.is_empty()) {
         return Err("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into());
     }
-    let setting = |name: &str| server.tunables.ignored.get(name).cloned().unwrap_or_default();
-    let source = Source { host, port, user: setting("masteruser"), password: setting("masterauth") };
+    let source = source(server, host, port)?;
     let held = server.shards.ranges();
-    let target = Loopback::new(&server.global.config, server.startup.port, &held);
+    let loopback = Loopback::new(&server.global.config, server.startup.port, &held);
+    let (target, socket) = loopback.map_err(|error| format!("ERR cannot open a connection: {error}"))?;
+    // The data is written as the default user, unless ACLs have disabled it or changed its password.
+    let password = server.global.config.password.as_deref().unwrap_or_default();
+    let has_default = server.acl.users().accept(DEFAULT.as_bytes(), password.as_bytes());
+    let user = if has_default { DEFAULT.to_owned() } else { session.client().user().clone() };
+    server
+        .own_connections
+        .try_send((socket, user))
+        .map_err(|_| "ERR the previous replication is still starting")?;
     let started = server.global.migration.follow(source, target, held, shard.directory());
     started.map_err(|error| format!("ERR cannot write to the data directory: {error}"))?;
     OK
+}
+
+/// Describes the Redis at an address, with the current login and TLS settings.
+fn source(server: &Server, host: String, port: u16) -> Result<Source, String> {
+    let setting = |name: &str| server.tunables.ignored.get(name).map_or("", String::as_str);
+    let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}")))
+        .with_login(setting("masteruser"), setting("masterauth"));
+    let tls = &server.global.config.tls;
+    if tls.replication {
+        remote = remote.with_tls(tls).map_err(|problem| format!("ERR {problem}"))?;
+    }
+    Ok(Source { host, port, remote })
 }
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.

@@ -175,13 +175,23 @@ const SETTINGS: &[Setting] = &[
     setting("tls-auth-clients", |server| server.global.config.tls.auth_clients().name().to_owned(), |server, value| {
         value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule))
     }),
+    tls_file!("tls-ca-cert-dir", ca_cert_dir),
     tls_file!("tls-ca-cert-file", ca_cert_file),
     tls_file!("tls-cert-file", cert_file),
+    tls_file!("tls-client-cert-file", client_cert_file),
+    tls_file!("tls-client-key-file", client_key_file),
     tls_file!("tls-key-file", key_file),
     setting("tls-cluster", |server| server.global.config.tls.cluster.name().to_owned(), |server, value| {
         value.parse().map(|rule| server.global.config.tls.cluster = rule)
     }),
     fixed("tls-port", |server| server.global.config.tls.port.unwrap_or(0).to_string()),
+    setting("tls-protocols", |server| server.global.config.tls.protocols.clone(), |server, value| {
+        value.clone_into(&mut server.global.config.tls.protocols);
+        Ok(())
+    }),
+    setting("tls-replication", |server| if server.global.config.tls.replication { "yes" } else { "no" }.to_owned(), |server, value| {
+        switch(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SWITCH)
+    }),
     setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
         number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
     }),

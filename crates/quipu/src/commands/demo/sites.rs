@@ -9,12 +9,12 @@ use std::thread;
 use std::time::Duration;
 
 use quipu_harness::world::servers::{Cluster, Start};
+use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
 use super::folder::Folder;
 use super::state::{Content, NAMES, Phase, State};
 use super::story::Story;
-use crate::commands::connection::Connection;
 use crate::exit::Exit;
 
 /// The ports from here on belong to the sites, if they are free.
@@ -204,7 +204,7 @@ impl Sites {
     }
 
     /// Looks at all sites and tells the page what has changed. `connections` are kept between two calls.
-    fn look(&self, connections: &mut [Option<Connection>; 3]) {
+    fn look(&self, connections: &mut [Option<RemoteConnection>; 3]) {
         let looks: Vec<(Phase, Option<Content>)> =
             (0..3).zip(connections).map(|(site, connection)| self.look_at(site, connection)).collect();
         let (state, story) = &mut *self.board();
@@ -224,7 +224,7 @@ impl Sites {
         });
     }
 
-    fn look_at(&self, site: usize, connection: &mut Option<Connection>) -> (Phase, Option<Content>) {
+    fn look_at(&self, site: usize, connection: &mut Option<RemoteConnection>) -> (Phase, Option<Content>) {
         if connection.is_none() {
             *connection = self.connect(site, PATIENCE).ok();
         }
@@ -236,9 +236,9 @@ impl Sites {
         (if is_running { Phase::Starting } else { Phase::Stopped }, None)
     }
 
-    fn connect(&self, site: usize, patience: Duration) -> io::Result<Connection> {
-        let connection = Connection::open(("127.0.0.1", self.ports[site]))?;
-        connection.set_patience(patience)?;
+    fn connect(&self, site: usize, patience: Duration) -> io::Result<RemoteConnection> {
+        let mut connection = Remote::new(Location::Tcp(format!("127.0.0.1:{}", self.ports[site]))).open()?;
+        connection.set_timeout(patience)?;
         Ok(connection)
     }
 
@@ -252,7 +252,7 @@ impl Sites {
 }
 
 /// Reads what the page shows of a site.
-fn content(connection: &mut Connection) -> io::Result<Content> {
+fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let mut ask = |line: &str| connection.ask(&line.split(' ').collect::<Vec<_>>());
     let number = |parts: &[String]| parts.first().and_then(|text| text.parse().ok()).unwrap_or(0);
     let likes = number(&ask("GET likes")?);

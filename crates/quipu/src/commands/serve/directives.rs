@@ -45,11 +45,6 @@ const FIXED: &[(&str, Option<&str>, Treatment)] = &[
     ("rename-command", None, Treatment::Refused("the command would stay available: remove it, and deny the command with an ACL, such as `user default on >PASSWORD ~* &* +@all -flushall`")),
     ("replicaof", Some("no one"), Treatment::Refused("this server would accept writes without the primary's data: remove it, and use --peer for another site, or the command REPLICAOF to migrate from Redis")),
     ("sentinel", None, Treatment::Refused("this server is not a Sentinel: give it the configuration of a Redis server")),
-    ("tls-ca-cert-dir", Some(""), Treatment::Refused("directories are not read: concatenate the certificates, and name that file in `tls-ca-cert-file`")),
-    ("tls-client-cert-file", Some(""), Treatment::Refused("outgoing connections use `tls-cert-file`: remove it")),
-    ("tls-client-key-file", Some(""), Treatment::Refused("outgoing connections use `tls-key-file`: remove it")),
-    ("tls-replication", Some("no"), Treatment::Refused("REPLICAOF does not use TLS: remove it")),
-    ("tls-protocols", Some(""), Treatment::Refused("this server accepts TLS 1.2 and 1.3: remove it")),
     ("unixsocketgroup", Some(""), Treatment::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
 ];
 

@@ -4,27 +4,32 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
-use quipu_server::SharedLog;
+use quipu_server::{SharedLog, size};
 
 use super::help::REPLICATION;
 use super::values::YesNo;
 use super::{Given, first, value};
+use crate::commands::connection::Unechoed;
 use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct LogFlags {
     /// Replicate through a shared log in NATS JetStream instead of --peer; for many sites, or sites that cannot reach
     /// each other
+    ///
+    /// `USER:PASSWORD@` or `TOKEN@` can precede the host. With `tls://`, the server trusts --tls-ca-cert-file, and
+    /// presents its certificate if NATS requests one.
     #[arg(
         long,
         visible_alias = "shared-log",
         value_name = "nats://HOST:PORT",
         env = "QUIPU_LOG",
         hide_env_values = true,
+        value_parser = Unechoed::<Given<LogAddress>>::new(),
         help_heading = REPLICATION
     )]
     log: Option<Given<LogAddress>>,
-    /// NATS credentials file for the shared log
+    /// NATS credentials for the shared log: a .creds file, or a file with an nkey seed
     #[arg(
         long,
         visible_alias = "shared-log-credentials",
@@ -33,6 +38,13 @@ pub(super) struct LogFlags {
         help_heading = REPLICATION
     )]
     log_credentials: Option<Given<PathBuf>>,
+    /// JetStream domain of the shared log, if it is not that of the NATS server, such as the hub's behind a leaf node
+    #[arg(long, value_name = "NAME", env = "QUIPU_SHARED_LOG_DOMAIN", help_heading = REPLICATION)]
+    shared_log_domain: Option<Given<String>>,
+    /// Size limit of each stream that the server creates in NATS, such as 10gb [default: none, unless the account
+    /// requires one]
+    #[arg(long, value_name = "SIZE", env = "QUIPU_SHARED_LOG_MAX_BYTES", help_heading = REPLICATION)]
+    shared_log_max_bytes: Option<Given<StreamSize>>,
     /// Run as a read-only replica that follows the shared log; it does not join the cluster, and any number can run
     #[arg(
         long,
@@ -44,6 +56,21 @@ pub(super) struct LogFlags {
         help_heading = REPLICATION
     )]
     read_only: Option<Given<YesNo>>,
+}
+
+/// The size limit of a stream, in bytes.
+#[derive(Clone, Copy, Debug)]
+struct StreamSize(u64);
+
+impl FromStr for StreamSize {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = size(text).filter(|bytes| *bytes >= 128 << 20);
+        bytes
+            .map(Self)
+            .ok_or("expected a size of at least 128mb: the log grows by 64mb before it is compacted")
+    }
 }
 
 /// The address of a log.
@@ -65,7 +92,7 @@ impl FromStr for LogAddress {
             Ok(Self(text.to_owned()))
         } else {
             Err(
-                "the address of a shared log is nats://HOST:PORT or nats://HOST:PORT/NAME (for log messages, see --logfile)",
+                "the address of a shared log is nats://HOST:PORT or nats://HOST:PORT/NAME, with `/` and `,` in a password written as %2F and %2C (for log messages, see --logfile)",
             )
         }
     }
@@ -76,17 +103,21 @@ impl LogFlags {
         Self {
             log: first(self.log, other.log),
             log_credentials: first(self.log_credentials, other.log_credentials),
+            shared_log_domain: first(self.shared_log_domain, other.shared_log_domain),
+            shared_log_max_bytes: first(self.shared_log_max_bytes, other.shared_log_max_bytes),
             read_only: first(self.read_only, other.read_only),
         }
     }
 
     /// Refuses settings that have no effect without a log.
     pub(super) fn check(&self) -> Result<(), Exit> {
-        let Self { log, log_credentials, read_only } = self.clone();
+        let Self { log, log_credentials, shared_log_domain, shared_log_max_bytes, read_only } = self.clone();
         let only_reads = value(read_only) == Some(YesNo(true));
         let flag = match (value(log), value(log_credentials)) {
             (None, _) if only_reads => "--read-only",
             (None, Some(_)) => "--log-credentials",
+            (None, _) if value(shared_log_domain).is_some() => "--shared-log-domain",
+            (None, _) if value(shared_log_max_bytes).is_some() => "--shared-log-max-bytes",
             _ => return Ok(()),
         };
         Err(Exit::usage(format!("{flag} requires a shared log: set --shared-log nats://HOST:PORT")))
@@ -95,7 +126,13 @@ impl LogFlags {
     pub(super) fn settings(self) -> Option<SharedLog> {
         let address = value(self.log)?.0;
         let only_reads = value(self.read_only) == Some(YesNo(true));
-        Some(SharedLog { address, credentials: value(self.log_credentials), only_reads })
+        Some(SharedLog {
+            address,
+            credentials: value(self.log_credentials),
+            domain: value(self.shared_log_domain),
+            max_bytes: value(self.shared_log_max_bytes).map(|size| size.0),
+            only_reads,
+        })
     }
 }
 

@@ -10,7 +10,7 @@ use super::Settings;
 use super::directives::{self, Treatment};
 use super::file::{self, Line};
 use super::redis_flags::RedisFlags;
-use super::values::{Given, Memory, value};
+use super::values::{Given, Memory, value, values};
 use crate::exit::Exit;
 
 /// The settings of all sources.
@@ -47,7 +47,16 @@ pub(super) fn combine(
         password: sorted.as_written("requirepass").filter(|_| value(flags.requirepass.clone()).is_none()),
         secret: sorted.as_written("secret").filter(|_| value(flags.secret.clone()).is_none()),
     };
-    let settings = flags.or(others);
+    let mut settings = flags.or(others);
+    let peers = values(settings.peer.clone());
+    if peers.iter().any(|peer| peer.0.uses_tls) {
+        settings.tls.require_for_links()?;
+    }
+    if peers.iter().any(|peer| !peer.0.password.is_empty()) {
+        sorted
+            .warnings
+            .push("the password in --peer is not used: sites authenticate with --secret".to_owned());
+    }
     let file = path.map(|path| SettingsFile { path, write: file::write });
     let mut config = Config { legacy, file, users: sorted.users, ..settings.clone().config() };
     config.more.append(&mut sorted.more);

@@ -5,7 +5,7 @@ use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use quipu_server::{Mode, prefix_of, size};
+use quipu_server::{Location, Mode, ServerUrl, prefix_of, size};
 
 /// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
 /// if they have no value.
@@ -62,8 +62,25 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (host, port) = text.rsplit_once(':').unwrap_or_default();
-        let is_valid = !host.is_empty() && port.parse::<u16>().is_ok();
+        let is_valid = !host.is_empty() && !host.contains(['/', '@']) && port.parse::<u16>().is_ok();
         if is_valid { Ok(Self(text.to_owned())) } else { Err("expected HOST:PORT, such as 127.0.0.1:6379") }
+    }
+}
+
+/// The address of another site.
+#[derive(Clone, Debug)]
+pub(super) struct Peer(pub(super) ServerUrl);
+
+impl FromStr for Peer {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let url: ServerUrl = text.parse()?;
+        if matches!(url.location, Location::Tcp(_)) {
+            Ok(Self(url))
+        } else {
+            Err("sites link over TCP: expected HOST:PORT")
+        }
     }
 }
 

@@ -1,0 +1,35 @@
+//! Authentication at NATS: passwords, tokens, nkeys, JWTs and client certificates.
+
+use async_nats::{ConnectOptions, ServerAddr};
+
+use super::engine::decode;
+use super::error::NatsError;
+use crate::config::network::{SharedLog, Tls};
+use crate::net::tls::nats_config;
+
+/// Adds all configured credentials. The files are read for each connection, so they can be renewed.
+pub(super) fn add_credentials(
+    mut options: ConnectOptions,
+    settings: &SharedLog,
+    tls: &Tls,
+    servers: &[ServerAddr],
+) -> Result<ConnectOptions, NatsError> {
+    if let Some(path) = &settings.credentials {
+        let unusable = |error| NatsError::new(format!("cannot use `{}`: {error}", path.display()));
+        let text = std::fs::read_to_string(path).map_err(unusable)?.replace('\u{feff}', "");
+        let seed = text.lines().map(str::trim).find(|line| line.starts_with("SU"));
+        options = match seed.filter(|_| !text.contains("NATS USER JWT")) {
+            Some(seed) => options.nkey(seed.to_owned()),
+            None => options.credentials(&text).map_err(unusable)?,
+        };
+    }
+    options = match servers.iter().find_map(|server| Some((server.username()?, server.password()))) {
+        Some((user, Some(password))) => options.user_and_password(decode(user), decode(password)),
+        Some((token, None)) => options.token(decode(token)),
+        None => options,
+    };
+    if !tls.authorities().is_empty() || tls.client_identity().is_some() {
+        options = options.tls_client_config(nats_config(tls).map_err(NatsError::new)?);
+    }
+    Ok(options)
+}

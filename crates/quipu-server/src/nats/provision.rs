@@ -1,0 +1,81 @@
+//! The creation of a shared log's stream, within what the NATS server and the account allow.
+
+use async_nats::jetstream::context::CreateStreamErrorKind;
+use async_nats::jetstream::stream::{Config, DiscardPolicy};
+use async_nats::jetstream::{Context, ErrorCode};
+use serde_json::Value;
+
+use super::error::{NatsError, failed};
+
+/// The largest size limit that is chosen for an account that requires one, in bytes.
+const DEFAULT_MAX_BYTES: i64 = 1 << 30;
+
+/// Returns the settings of a stream, after creating it if it is missing. `streams` is the number of all
+/// streams of the cluster, which share the account's storage.
+pub(super) async fn get_or_create(
+    context: &Context,
+    mut config: Config,
+    streams: i64,
+) -> Result<Config, NatsError> {
+    loop {
+        if config.max_bytes > 0 {
+            config.discard = DiscardPolicy::New;
+        }
+        let error = match context.get_or_create_stream(config.clone()).await {
+            Ok(stream) => return Ok(stream.cached_info().config.clone()),
+            Err(error) => error,
+        };
+        let code = if let CreateStreamErrorKind::JetStream(error) = error.kind() {
+            Some(error.error_code())
+        } else {
+            None
+        };
+        let problem = failed("NATS has no stream for the shared log")(error);
+        match code {
+            // A leaf node names a cluster, although it is a single server.
+            Some(ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED) if config.num_replicas > 1 => {
+                config.num_replicas = 1
+            }
+            Some(ErrorCode::STREAM_MAX_BYTES_REQUIRED) if config.max_bytes <= 0 => {
+                let account = context.request("INFO", &()).await.unwrap_or_default();
+                config.max_bytes = default_max_bytes(&account, config.num_replicas, streams);
+            }
+            Some(_) if config.max_bytes > 0 => {
+                return Err(NatsError::new(format!(
+                    "{problem}; it needs {} bytes: see --shared-log-max-bytes",
+                    config.max_bytes
+                )));
+            }
+            Some(_) => return Err(problem),
+            None => {
+                return Err(NatsError::new(format!(
+                    "{problem}; behind a leaf node, see --shared-log-domain"
+                )));
+            }
+        }
+    }
+}
+
+/// Returns a size limit with which all streams together reserve at most half of the account's storage.
+fn default_max_bytes(account: &Value, replicas: usize, streams: i64) -> i64 {
+    let limits = &account["tiers"].get(format!("R{replicas}")).unwrap_or(account)["limits"];
+    let limit = |name: &str| limits[name].as_i64().filter(|bytes| *bytes > 0).unwrap_or(i64::MAX);
+    let share = limit("max_storage") / 2 / streams / i64::try_from(replicas).unwrap_or(1).max(1);
+    share.min(limit("storage_max_stream_bytes")).clamp(1, DEFAULT_MAX_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_default_size_fits_the_limits_of_the_account() {
+        let limits = |storage: i64, stream: i64| json!({ "limits": { "max_storage": storage, "storage_max_stream_bytes": stream } });
+        assert_eq!(default_max_bytes(&Value::Null, 1, 2), 1 << 30);
+        assert_eq!(default_max_bytes(&limits(1200, -1), 1, 2), 300);
+        assert_eq!(default_max_bytes(&limits(-1, 500), 1, 2), 500);
+        assert_eq!(default_max_bytes(&json!({ "tiers": { "R3": limits(1200, 0) } }), 3, 2), 100);
+    }
+}

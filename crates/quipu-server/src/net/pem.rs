@@ -1,0 +1,126 @@
+//! The files of certificates and keys, and the causes for which one that OpenSSL accepts is unusable here.
+
+use std::fmt::{Debug, Display};
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio_rustls::rustls::crypto::ring::sign::any_supported_type;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
+use tokio_rustls::rustls::{Error, InconsistentKeys, RootCertStore};
+
+const SUPPORTED: &str = "use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
+
+/// The encoded object identifiers of kinds of keys that can be unusable, each with its name.
+const KINDS: [(&[u8], &str); 5] = [
+    (b"\x06\x05\x2b\x81\x04\x00\x23", "the curve P-521"),
+    (b"\x06\x05\x2b\x81\x04\x00\x0a", "the curve secp256k1"),
+    (b"\x06\x03\x2b\x65\x71", "Ed448"),
+    (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a", "an RSA-PSS key"),
+    (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01", "the size of this RSA key"),
+];
+
+/// The names of errors of rustls and webpki about the other end's certificate, each with its cause and cure.
+#[rustfmt::skip]
+const CAUSES: [(&str, &str); 10] = [
+    ("UnsupportedCertVersion", "the certificate has X.509 version 1, which cannot be verified here: issue it with an extension such as subjectAltName"),
+    ("CaUsedAsEndEntity", "the certificate is that of a CA, as self-signed ones often are: issue it with basicConstraints=CA:FALSE"),
+    ("UnsupportedSignatureAlgorithm", "the certificate is signed with an unsupported algorithm, such as SHA-1 or P-521: issue it with SHA-256, and RSA, P-256 or P-384"),
+    ("InvalidPurpose", "the certificate's extendedKeyUsage does not allow this use: a server needs serverAuth, a client clientAuth, and a site both"),
+    ("Expired", "the certificate has expired"),
+    ("NotValidYet", "the certificate is not valid yet: check the clocks"),
+    ("NotValidForName", "the certificate's subjectAltName lacks the name or address that was used"),
+    ("UnknownIssuer", "the certificate is not signed by a trusted CA"),
+    ("BadSignature", "the certificate's signature does not match the trusted CA of that name, or that CA's RSA key has fewer than 2048 bits"),
+    ("NoCertificatesPresented", "no certificate was presented, which also happens if its key is unsupported, such as P-521"),
+];
+
+/// Returns the cause and the cure if a handshake has failed because of the other end's certificate.
+pub fn certificate_problem(error: &dyn Debug) -> Option<&'static str> {
+    // The errors of webpki are hidden in a trait object.
+    let text = format!("{error:?}");
+    CAUSES.iter().find(|(name, _)| text.contains(name)).map(|(_, cause)| *cause)
+}
+
+/// Reads a certificate chain with its key. A certificate of version 1 is accepted, as clients can verify it.
+pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, String> {
+    let identity = CertifiedKey::new(certificates(cert_file)?, private_key(key_file)?);
+    let matches = match identity.keys_match() {
+        Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => true,
+        Err(Error::InconsistentKeys(_)) => false,
+        // rustls cannot parse the certificate.
+        Err(_) => identity.key.public_key().is_some_and(|key| contains(&identity.cert[0], &key)),
+    };
+    let mismatch = || format!("its first certificate does not belong to the key `{}`", key_file.display());
+    if matches { Ok(identity) } else { Err(unusable(cert_file, mismatch())) }
+}
+
+/// Reads the certificates of authorities from files, and from the PEM files in directories.
+pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, String> {
+    let mut roots = RootCertStore::empty();
+    for path in paths {
+        let found = match fs::read_dir(path) {
+            Ok(files) => files.flatten().flat_map(|file| certificates(&file.path())).flatten().collect(),
+            Err(_) => certificates(path)?,
+        };
+        if roots.add_parsable_certificates(found).0 == 0 {
+            return Err(unusable(path, "it has no valid certificate"));
+        }
+    }
+    Ok(roots)
+}
+
+/// Reads a file with at least one certificate.
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = read(file)?;
+    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        Ok(_) if text.contains("TRUSTED CERTIFICATE") => Err(unusable(
+            file,
+            "it has OpenSSL's TRUSTED CERTIFICATE form: convert it with `openssl x509 -in FILE`",
+        )),
+        Ok(_) => Err(unusable(file, "it has no certificate in PEM format")),
+        Err(error) => Err(unusable(file, error)),
+    }
+}
+
+fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, String> {
+    let text = read(file)?;
+    if text.contains("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
+        return Err(unusable(
+            file,
+            "the key is encrypted: decrypt it with `openssl pkey -in FILE -out NEW_FILE`",
+        ));
+    }
+    let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
+    let key =
+        key.map_err(|error| unusable(file, format!("it has no private key in PEM format ({error})")))?;
+    any_supported_type(&key).map_err(|_| {
+        let named = KINDS.iter().find(|(identifier, _)| contains(key.secret_der(), identifier));
+        let other = if matches!(key, PrivateKeyDer::Pkcs1(_)) {
+            "the size of this RSA key"
+        } else {
+            "this kind of key"
+        };
+        unusable(file, format!("{} is not supported: {SUPPORTED}", named.map_or(other, |(_, name)| name)))
+    })
+}
+
+/// Reads a PEM file without byte order marks. Concatenated files can have several.
+fn read(file: &Path) -> Result<String, String> {
+    match &*fs::read(file).map_err(|error| unusable(file, error))? {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(unusable(file, "it is in UTF-16: save it as UTF-8")),
+        [0x30, 0x81..=0x83, ..] => Err(unusable(file, "it is in DER or PKCS#12 format: convert it to PEM")),
+        bytes => Ok(String::from_utf8_lossy(bytes).replace('\u{feff}', "")),
+    }
+}
+
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
+}
+
+pub(super) fn unusable(file: &Path, error: impl Display) -> String {
+    format!("cannot use `{}`: {error}", file.display())
+}

@@ -1,0 +1,105 @@
+//! NATS as operators set it up: with several kinds of authentication, leaf nodes and limited accounts.
+
+use std::fs;
+
+use crate::process::Process;
+use crate::tls::certificates;
+use crate::{TempDir, free_ports};
+
+/// An nkey that exists only for this test.
+const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
+const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTOBN";
+
+/// Starts a NATS server with a configuration, and returns it with its port.
+fn nats(dir: &TempDir, conf: &str) -> (Process, u16) {
+    let port = free_ports();
+    fs::write(dir.0.join(format!("{port}.conf")), conf).unwrap();
+    let mut server = Process::of_tool(dir, "nats-server", &format!("-a 127.0.0.1 -p {port} -c {port}.conf"));
+    server.client(port);
+    (server, port)
+}
+
+/// Checks that a write reaches a second site, and that a command from there reaches the home.
+fn replicates(dir: &TempDir, options: &str) {
+    let port = free_ports();
+    let start = |name: &str, port: u16| {
+        let line = format!("serve --site {name} --data {name}-{port} --port {port} {options}");
+        Process::spawn(dir, name, &line.split_whitespace().collect::<Vec<_>>(), &[])
+    };
+    let mut paris = start("paris", port);
+    let mut first = paris.client(port);
+    first.until("SET k 1", |reply| reply == "+OK");
+    let mut tokyo = start("tokyo", port + 1);
+    let mut second = tokyo.client(port + 1);
+    second.until("GET k", |reply| reply == "\"1\"");
+    second.until("SET lock 1 NX", |reply| reply == "+OK");
+    assert!(!paris.output().contains("hunter2"));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn sites_log_in_with_a_token_or_an_nkey() {
+    let dir = TempDir::new();
+    let (_nats, port) = nats(&dir, "jetstream { store_dir: one }\nauthorization { token: \"hunter2/\" }");
+    replicates(&dir, &format!("--shared-log nats://hunter2%2F@127.0.0.1:{port}"));
+    let conf =
+        format!("jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}");
+    let (_nats, port) = nats(&dir, &conf);
+    fs::write(dir.0.join("user.nk"), format!("{SEED}\r\n{PUBLIC_KEY}\r\n")).unwrap();
+    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn sites_trust_a_private_authority_and_present_certificates() {
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server", "client"]);
+    let tls = "tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt, verify: true }";
+    let (_nats, port) = nats(&dir, &format!("jetstream {{ store_dir: one }}\n{tls}"));
+    let log = format!("--shared-log tls://localhost:{port}");
+    Process::serve(&dir, &format!("--port 0 {log}"))
+        .until_reported("not signed by a trusted CA; see --tls-ca-cert-file");
+    replicates(
+        &dir,
+        &format!(
+            "{log} --tls-ca-cert-file ca.crt --tls-client-cert-file client.crt --tls-client-key-file client.key"
+        ),
+    );
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
+    let (dir, leaves) = (TempDir::new(), free_ports());
+    let _hub = nats(
+        &dir,
+        &format!(
+            "jetstream {{ store_dir: hub, domain: hub }}\nleafnodes {{ listen: \"127.0.0.1:{leaves}\" }}"
+        ),
+    );
+    let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{leaves}\" }}] }}");
+    let (_leaf, port) =
+        nats(&dir, &format!("server_name: edge\njetstream {{ store_dir: edge, domain: edge }}\n{remote}"));
+    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/near"));
+    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/far --shared-log-domain hub"));
+    for (server, stream) in [("edge", "near-0"), ("hub", "far-0"), ("hub", "OBJ_far")] {
+        assert!(dir.0.join(server).join("jetstream/$G/streams").join(stream).exists(), "{server} {stream}");
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn streams_get_a_size_if_the_account_requires_one() {
+    let dir = TempDir::new();
+    let account =
+        "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
+    let (_nats, port) = nats(
+        &dir,
+        &format!("jetstream {{ store_dir: one, max_file: 1GB }}\naccounts {{ shop {{ {account} }} }}"),
+    );
+    let log = format!("--shared-log nats://ann:hunter2@127.0.0.1:{port}");
+    Process::serve(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
+        .until_reported("see --shared-log-max-bytes");
+    replicates(&dir, &log);
+    replicates(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
+}
