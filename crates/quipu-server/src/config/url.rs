@@ -29,7 +29,7 @@ impl fmt::Display for Location {
     }
 }
 
-/// `HOST:PORT`, the path of a socket, or a URL with the scheme `redis`, `rediss`, `valkey`, `valkeys` or `unix`.
+/// `HOST:PORT`, the path of a socket, or a URL with the scheme `redis(s)`, `valkey(s)` or `unix`.
 ///
 /// Neither `Debug` nor an error of the parser shows the password.
 #[derive(Clone, PartialEq, Eq)]
@@ -69,8 +69,8 @@ impl FromStr for ServerUrl {
             return if is_path { Ok(Location::Unix(text.into())) } else { tcp(text).ok_or(EXPECTED) }
                 .map(plain);
         };
-        // People paste passwords without encoding them, so the last `@` counts. As in redis-cli, a single name
-        // before it is a password.
+        // People paste passwords without encoding them, so the last `@` counts. As in redis-cli, a single
+        // name before it is a password.
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         if rest.contains(['?', '#']) {

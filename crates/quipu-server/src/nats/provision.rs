@@ -34,7 +34,7 @@ pub(super) async fn get_or_create(
         match code {
             // A leaf node names a cluster, although it is a single server.
             Some(ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED) if config.num_replicas > 1 => {
-                config.num_replicas = 1
+                config.num_replicas = 1;
             }
             Some(ErrorCode::STREAM_MAX_BYTES_REQUIRED) if config.max_bytes <= 0 => {
                 let account = context.request("INFO", &()).await.unwrap_or_default();

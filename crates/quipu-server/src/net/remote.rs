@@ -260,7 +260,7 @@ fn flatten(reply: Reply, texts: &mut Vec<String>) -> io::Result<()> {
         Reply::Status(text) => texts.push(text),
         Reply::Integer(number) => texts.push(number.to_string()),
         Reply::Bulk(bytes) => texts.push(String::from_utf8_lossy(&bytes).into_owned()),
-        _ => {}
+        Reply::Null => {}
     }
     Ok(())
 }

@@ -126,7 +126,7 @@ impl Server {
         }
     }
 
-    /// Reads the configured users at the start, unless the cluster knows them. A new site takes its cluster's.
+    /// Reads the configured users, unless the cluster knows them. A joining site takes its cluster's.
     pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
         let (config, catalog) = (&self.global.config, self.acl.catalog());
         let (text, users) = match &config.acl_file {

@@ -21,7 +21,7 @@ fn hello(name: &str, peers: &[&str]) -> Hello {
     new_site(name, peers).hello(0, Vec::new())
 }
 
-/// Lets a site hear the answers of a, b and c once at each time, and returns true if it has founded a cluster.
+/// Lets a site hear the answers of a, b and c once at each time. Returns true if it has founded a cluster.
 fn founds(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
     for time in times {
         let now = site.at(*time).now;
