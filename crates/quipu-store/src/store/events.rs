@@ -33,7 +33,7 @@ impl EventFilter {
     }
 
     /// Returns true if `site`, which has this filter, needs an event that another site has raised.
-    fn takes_remote(&self, site: NodeName, origin: Origin) -> bool {
+    fn takes_remote(&self, site: NodeName, origin: EventOrigin) -> bool {
         self.classes.contains(origin.class)
             && (self.has_remote_writes || origin.is_strong || origin.client == Some(site))
     }
@@ -41,7 +41,7 @@ impl EventFilter {
 
 /// The properties of an event that decide which sites publish it.
 #[derive(Clone, Copy)]
-pub(super) struct Origin {
+pub(super) struct EventOrigin {
     pub(super) class: char,
     /// The site of the client, if it has forwarded the command.
     pub(super) client: Option<NodeName>,
@@ -145,7 +145,7 @@ impl KeyEvents {
     /// Returns true if an event of this site belongs into its frames.
     ///
     /// Read replicas cannot declare a filter. The site's own one stands in for them.
-    pub(super) fn is_needed_elsewhere(&self, origin: Origin) -> bool {
+    pub(super) fn is_needed_elsewhere(&self, origin: EventOrigin) -> bool {
         let is_for_replicas = self.filter.has_remote_writes && self.includes(origin.class);
         origin.class != EXPIRED
             && (is_for_replicas
@@ -153,7 +153,7 @@ impl KeyEvents {
     }
 
     /// Returns true if this site, `me`, publishes an event in another site's frame.
-    pub(super) fn takes_remote(&self, me: NodeName, origin: Origin) -> bool {
+    pub(super) fn takes_remote(&self, me: NodeName, origin: EventOrigin) -> bool {
         self.filter.takes_remote(me, origin)
     }
 

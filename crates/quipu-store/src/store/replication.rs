@@ -6,7 +6,7 @@ use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::events::{FILTER_FIELD, Origin};
+use super::events::{EventOrigin, FILTER_FIELD};
 use super::expiry::expiry_to_retain;
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
@@ -221,8 +221,8 @@ impl Store {
         true
     }
 
-    fn origin(&self, class: char, client: Option<NodeName>, key: &[u8]) -> Origin {
-        Origin { class, client, is_strong: self.homes.mode_of(key) == Mode::Strong }
+    fn origin(&self, class: char, client: Option<NodeName>, key: &[u8]) -> EventOrigin {
+        EventOrigin { class, client, is_strong: self.homes.mode_of(key) == Mode::Strong }
     }
 }
 
