@@ -150,7 +150,7 @@ impl HeldQueue {
 mod tests {
     use std::num::NonZeroU64;
 
-    use quipu_crdt::{Dot, ReplicaId};
+    use quipu_crdt::{Dot, Lattice, ReplicaId};
     use quipu_site::Publication;
     use serde_bytes::Bytes;
 
