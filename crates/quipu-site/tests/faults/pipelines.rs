@@ -177,7 +177,9 @@ impl World {
         if !self.site(others[0]).store.homes.has_own() {
             others.reverse();
         }
-        others.iter().for_each(|other| self.delay(*other, at, 500));
+        for other in others {
+            self.delay(other, at, 500);
+        }
         for [from, to] in [others, [others[1], others[0]]] {
             self.ask(from, &format!("QUIPU.HOME * s{to}"), None);
             for _ in 0..2 {

@@ -52,7 +52,9 @@ fn a_script_that_ran_at_the_home_is_known_at_the_site_of_its_client_until_a_flus
 /// Starts two sites with a delay that is just long enough for commands to wait behind each other.
 fn near(options: &str) -> Far {
     let far = Far::start(options);
-    far.proxies.iter().for_each(|proxy| proxy.shape(1, None));
+    for proxy in &far.proxies {
+        proxy.shape(1, None);
+    }
     far
 }
 
