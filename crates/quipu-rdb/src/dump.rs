@@ -3,10 +3,7 @@
 use crate::checksum::checksum;
 use crate::reader::code;
 use crate::text::Cursor;
-use crate::write::put_library;
-
-/// The version that Redis 7.0 writes.
-const VERSION: u16 = 10;
+use crate::write::{REDIS_7_0, put_library};
 
 /// Adds the version of the format and the checksum.
 pub fn seal_dump(mut content: Vec<u8>, version: u16) -> Vec<u8> {
@@ -28,7 +25,7 @@ pub fn seal_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     for code in codes {
         put_library(&mut bytes, code);
     }
-    seal_dump(bytes, VERSION)
+    seal_dump(bytes, REDIS_7_0)
 }
 
 /// Reads the codes of libraries. Returns `None` if the bytes are damaged.

@@ -45,7 +45,6 @@ pub enum Item {
 
 /// A value, or a piece of a large collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub struct Piece {
     /// The number of the database.
     pub database: u64,
@@ -55,8 +54,6 @@ pub struct Piece {
     pub expiry: Option<u64>,
     /// The content of a dump: see [`Value::read`](crate::Value::read).
     pub content: Vec<u8>,
-    /// True if the fields of the hash have expiries of their own.
-    pub has_field_expiries: bool,
     /// True if the stream has IDs with which it deduplicates `XADD`.
     pub has_producers: bool,
     /// True if the value has had earlier pieces.
@@ -254,10 +251,7 @@ impl<R: Read> Reader<R> {
     }
 
     fn piece(&mut self, content: Vec<u8>) -> Item {
-        let has_field_expiries =
-            [mark::HASH_OF_VALKEY, mark::HASH_WITH_EXPIRIES, mark::HASH_WITH_EXPIRIES_AS_LISTPACK]
-                .contains(&content[0]);
-        let piece = Piece { content, has_field_expiries, has_more: self.open.is_some(), ..self.next.clone() };
+        let piece = Piece { content, has_more: self.open.is_some(), ..self.next.clone() };
         if !piece.has_more {
             self.next.expiry = None;
         }

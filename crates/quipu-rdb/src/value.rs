@@ -114,8 +114,9 @@ pub enum Value {
     List(Texts),
     /// The members of a set.
     Set(Texts),
-    /// The fields of a hash, each before its value. Expiries of fields are left out.
-    Hash(Texts),
+    /// The fields of a hash, each before its value, and the expiry of each field in milliseconds since 1970, or 0.
+    /// The second list is empty if the hash is of a kind without expiries.
+    Hash(Texts, Vec<u64>),
     /// The members of a sorted set, and their scores.
     SortedSet(Texts, Vec<f64>),
     /// A stream.
@@ -132,7 +133,7 @@ impl Value {
             mark::STRING => Self::String(rest.text()?.into_owned()),
             mark::LIST => Self::List(texts(&mut rest, 1)?),
             mark::SET => Self::Set(texts(&mut rest, 1)?),
-            mark::HASH => Self::Hash(texts(&mut rest, 2)?),
+            mark::HASH => Self::Hash(texts(&mut rest, 2)?, Vec::new()),
             mark::SCORES => {
                 let (mut members, mut scores) = (Texts::default(), Vec::new());
                 for _ in 0..rest.count()? {
@@ -199,15 +200,16 @@ fn fields_that_live<'a>(
     now: u64,
     read: impl Fn(&mut Cursor<'a>) -> Option<(u64, Cow<'a, [u8]>, Cow<'a, [u8]>)>,
 ) -> Option<Value> {
-    let mut fields = Texts::default();
+    let (mut fields, mut expiries) = (Texts::default(), Vec::new());
     for _ in 0..rest.count()? {
         let (expiry, name, value) = read(rest)?;
         if expiry == 0 || expiry > now {
             fields.push(&name);
             fields.push(&value);
+            expiries.push(expiry);
         }
     }
-    Some(Value::Hash(fields))
+    Some(Value::Hash(fields, expiries))
 }
 
 /// Reads a collection that is one pack.
@@ -225,14 +227,16 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     let mut texts = Texts::default();
     if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
         let (fields, []) = elements.as_chunks() else { return None };
+        let mut expiries = Vec::new();
         for [name, value, expiry] in fields {
             let expiry = u64::try_from(expiry.integer()?).ok()?;
             if expiry == 0 || expiry > now {
                 texts.push_element(*name);
                 texts.push_element(*value);
+                expiries.push(expiry);
             }
         }
-        return Some(Value::Hash(texts));
+        return Some(Value::Hash(texts, expiries));
     }
     if let mark::SCORES_AS_ZIPLIST | mark::SCORES_AS_LISTPACK = kind {
         let (members, []) = elements.as_chunks() else { return None };
@@ -246,7 +250,7 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     texts.push_all(&elements);
     match kind {
         mark::SET_OF_INTEGERS | mark::SET_AS_LISTPACK => Some(Value::Set(texts)),
-        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if is_whole => Some(Value::Hash(texts)),
+        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if is_whole => Some(Value::Hash(texts, Vec::new())),
         _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! RDB files and streams in the form of Redis 7.0.
+//! RDB files and streams in the form of Redis 7.0, or in that of Redis 7.4 if fields of hashes have expiries.
 
 use std::io::{self, Write};
 
@@ -7,6 +7,12 @@ use crate::packs::back_size;
 use crate::reader::code;
 use crate::stream::{Group, Id, Stream};
 use crate::text::{put_number, put_text};
+
+/// The version of the format that Redis 7.0 writes.
+pub const REDIS_7_0: u16 = 10;
+
+/// The version of the format that Redis 7.4 writes. It is the first with expiries of fields.
+pub const REDIS_7_4: u16 = 12;
 
 /// A writer of an RDB file. Between its keys, it has [databases](put_database), [expiries](put_expiry) and
 /// [libraries](put_library). A key comes between the mark and the content of its value.
@@ -18,9 +24,15 @@ pub struct Writer<W> {
 impl<W: Write> Writer<W> {
     /// Writes the beginning of a file.
     pub fn new(file: W) -> io::Result<Self> {
+        Self::with_version(file, REDIS_7_0)
+    }
+
+    /// Writes the beginning of a file with a version of the format.
+    pub fn with_version(file: W, version: u16) -> io::Result<Self> {
         let mut writer = Self { file, sum: Checksum::default() };
-        let mut head = b"REDIS0010".to_vec();
-        for (name, value) in [("redis-ver", "7.0.15"), ("redis-bits", "64")] {
+        let mut head = format!("REDIS{version:04}").into_bytes();
+        let release = if version < REDIS_7_4 { "7.0.15" } else { "7.4.0" };
+        for (name, value) in [("redis-ver", release), ("redis-bits", "64")] {
             head.push(code::NOTE);
             put_text(&mut head, name.as_bytes());
             put_text(&mut head, value.as_bytes());

@@ -38,7 +38,7 @@ fn text(value: Value) -> String {
             texts.sort_unstable();
             format!("{texts:?}")
         }
-        Value::Hash(texts) => {
+        Value::Hash(texts, _) => {
             let texts: Vec<_> = texts.iter().map(|text| text.escape_ascii().to_string()).collect();
             let pairs: BTreeMap<_, _> =
                 texts.as_chunks().0.iter().map(|[name, value]| (name, value)).collect();
@@ -142,7 +142,7 @@ fn a_large_collection_comes_in_pieces() {
     let mut fields = 0;
     for (at, (piece, value)) in pieces.iter().enumerate() {
         assert_eq!((piece.continues, piece.has_more), (at > 0, at + 1 < pieces.len()));
-        let Some(Value::Hash(texts)) = value else { panic!("{value:?}") };
+        let Some(Value::Hash(texts, _)) = value else { panic!("{value:?}") };
         fields += texts.len() / 2;
     }
     assert_eq!(fields, 100_000);

@@ -54,3 +54,6 @@ pub const MODES: u8 = 6;
 
 /// The first format in which writes retain the expiry of their key.
 pub(crate) const RETAINED_EXPIRIES: u8 = 6;
+
+/// The first format in which fields of hashes have expiries.
+pub(crate) const FIELD_EXPIRIES: u8 = 6;

@@ -153,8 +153,9 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
+    let version = shard.get()?.site.store.save_version();
     let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
-    let file = spawn_blocking(move || write_rdb(&directory, &chunks));
+    let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
     loop {
         let chunk = shard.get()?.site.store.save_chunk(CHUNK);
         let mut chunk =

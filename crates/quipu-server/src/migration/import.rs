@@ -11,7 +11,7 @@ use std::thread::park_timeout;
 use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
-use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply, ScriptSource};
+use quipu_store::{CommandSpec, DATABASES, PRODUCER_IDS, Reply, ScriptSource};
 
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
@@ -356,10 +356,8 @@ impl Import {
         if !self.has_database(chunk.database, &chunk.key) {
             return Ok(());
         }
-        for (lacks, reason) in [(chunk.has_field_expiries, FIELD_TTLS), (chunk.has_producers, PRODUCER_IDS)] {
-            if lacks {
-                self.leave_out(reason, &chunk.key);
-            }
+        if chunk.has_producers {
+            self.leave_out(PRODUCER_IDS, &chunk.key);
         }
         // 0 stands for no expiry.
         let expiry = chunk.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
@@ -382,10 +380,14 @@ impl Import {
 
         // The source of a replay removes expired fields itself.
         let now = if self.is_replaying { 0 } else { clock::wall() };
+        let mut expiries = Vec::new();
         let (command, args) = match Value::read(&chunk.content, version, now) {
             Some(Value::List(args)) => ("RPUSH", args),
             Some(Value::Set(args)) => ("SADD", args),
-            Some(Value::Hash(args)) => ("HSET", args),
+            Some(Value::Hash(args, times)) => {
+                expiries = times;
+                ("HSET", args)
+            }
             Some(Value::SortedSet(members, scores)) => {
                 let mut args = Texts::default();
                 for (member, score) in members.iter().zip(&scores) {
@@ -401,6 +403,11 @@ impl Import {
         };
         if !args.is_empty() {
             let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
+            self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
+        }
+        for (field, expiry) in args.iter().step_by(2).zip(expiries).filter(|(_, expiry)| *expiry > 0) {
+            let expiry = expiry.to_string();
+            let args: [&[u8]; 6] = [b"HPEXPIREAT", &chunk.key, expiry.as_bytes(), b"FIELDS", b"1", field];
             self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
         if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {

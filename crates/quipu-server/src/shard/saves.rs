@@ -94,9 +94,14 @@ impl Saves {
 }
 
 /// Writes a file from its chunks. The old one stays until the new one is complete.
-pub(crate) fn write_rdb(directory: &Path, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+pub(crate) fn write_rdb(
+    directory: &Path,
+    version: u16,
+    chunks: &Receiver<(Vec<u8>, bool)>,
+) -> io::Result<()> {
     let unfinished = directory.join(format!("{NAME}-unfinished"));
-    let written = write_to(&unfinished, chunks).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
+    let written =
+        write_to(&unfinished, version, chunks).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
         // It would keep a full disk full. The first error is the one to report.
         let _ = fs::remove_file(&unfinished);
@@ -104,9 +109,9 @@ pub(crate) fn write_rdb(directory: &Path, chunks: &Receiver<(Vec<u8>, bool)>) ->
     written.and_then(|()| File::open(directory)?.sync_all())
 }
 
-fn write_to(path: &Path, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let file = File::create(path)?;
-    let mut writer = Writer::new(BufWriter::new(&file))?;
+    let mut writer = Writer::with_version(BufWriter::new(&file), version)?;
     let mut unsynced = 0;
     loop {
         // The server can end before the file does.

@@ -35,6 +35,9 @@ impl World {
 
     /// Executes a command of a client on a key with expiries.
     pub(crate) fn execute_expiring(&mut self, site: usize) {
+        if self.class.event == Event::Expiry && self.rng.u8(..4) == 0 {
+            return self.execute_on_field(site);
+        }
         let (key, kind) = (self.rng.usize(..4), self.rng.u8(..20));
         let by = [3_000, 9_000, 30_000][self.rng.usize(..3)];
         let name = format!("x{key}");
@@ -179,6 +182,7 @@ impl World {
 
     /// Checks the promises once all sites know the same.
     pub(crate) fn check_expiry(&mut self) -> Result<(), String> {
+        self.running().into_iter().try_for_each(|site| self.check_fields(site))?;
         for key in 0..4 {
             let all: Vec<_> = self.running().into_iter().map(|at| self.shown_values(at, key)).collect();
             let shown = &all[0];

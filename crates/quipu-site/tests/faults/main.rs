@@ -10,6 +10,7 @@ mod clients;
 mod clock;
 mod disk;
 mod expiry;
+mod fields;
 mod history;
 mod homes;
 mod network;

@@ -1,7 +1,7 @@
 //! Causal metadata: the author of a change, its time, and the changes that its author had seen.
 //!
 //! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
-//! - `times.rs`: the times at which changes were made.
+//! - `times.rs`: the times at which changes were made, and special times of expiries.
 //!
 //! Imports: `ordered`.
 
@@ -9,4 +9,4 @@ mod incarnations;
 mod times;
 
 pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Settled, Sides};
-pub(crate) use times::interval;
+pub(crate) use times::{HELD, NEVER, interval, real_expiry};

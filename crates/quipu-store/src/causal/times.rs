@@ -11,6 +11,17 @@ use super::incarnations::{Dot, Incarnation};
 /// another site is away, a list grows by at most 16 bytes in each interval.
 const INTERVAL: u64 = 200;
 
+/// An expiry that never comes.
+pub(crate) const NEVER: u64 = u64::MAX;
+
+/// The bit of an expiry that is held for a followed Redis. Commands accept only expiries below it.
+pub(crate) const HELD: u64 = 1 << 63;
+
+/// Returns an expiry without the bit [`HELD`].
+pub(crate) const fn real_expiry(expiry: u64) -> u64 {
+    if expiry == NEVER { NEVER } else { expiry & !HELD }
+}
+
 /// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Times {

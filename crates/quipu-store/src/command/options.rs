@@ -51,6 +51,11 @@ pub(super) fn has_acked<const FROM: usize>(_: &Store, _: Database, args: Args<'_
     has(args, FROM, "acked")
 }
 
+/// Returns true for `HSETEX` with `FNX`.
+pub(super) fn has_fnx(_: &Store, _: Database, args: Args<'_>) -> bool {
+    has(args, 1, "fnx")
+}
+
 pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
     (!has(args, 1, "set") && !has(args, 1, "incrby")).then_some(READS)
 }

@@ -23,6 +23,7 @@ use crate::store::scripts::ScriptSource::{Function, Hash, Text};
 use crate::types::counter::commands as counter;
 use crate::types::counter::commands::{once, windows};
 use crate::types::hash::commands as hash;
+use crate::types::hash::commands::expiry as field_expiry;
 use crate::types::hll::commands as hll;
 use crate::types::list::commands as list;
 use crate::types::set::commands as set;
@@ -177,6 +178,29 @@ const HASHES: &[(Spec, Handler)] = &[
     (Spec::new("hscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the fields"), OnKeys(hash::hscan)),
     (Spec::new("hstrlen", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Counts a value's bytes"), OnKeys(hash::hstrlen)),
     (Spec::new("hrandfield", -2, READ).key(1, READS).doc("key [count [WITHVALUES]]", "Samples fields"), OnKeys(hash::hrandfield)),
+    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+        OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS, "hexpire", out))),
+    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+        OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS, "hpexpire", out))),
+    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+        OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS_AT, "hexpireat", out))),
+    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+        OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS_AT, "hpexpireat", out))),
+    (Spec::new("httl", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads TTLs of fields in seconds"),
+        OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS, out))),
+    (Spec::new("hpttl", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads TTLs of fields in ms"),
+        OnKeys(|store, args, out| field_expiry::httl(store, args, MILLIS, out))),
+    (Spec::new("hexpiretime", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads expiries of fields in seconds"),
+        OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS_AT, out))),
+    (Spec::new("hpexpiretime", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads expiries of fields in ms"),
+        OnKeys(|store, args, out| field_expiry::httl(store, args, MILLIS_AT, out))),
+    (Spec::new("hpersist", -5, WRITE | FAST).key(1, UPDATES).event('h', "hpersist").doc("key FIELDS count field...", "Removes the TTL of fields"), OnKeys(field_expiry::hpersist)),
+    (Spec::new("hgetdel", -5, WRITE | FAST).key(1, TAKES).home().hands_out_if(|_| true).event('h', "hdel")
+        .doc("key FIELDS count field...", "Reads and removes fields"), OnKeys(field_expiry::hgetdel)),
+    (Spec::new("hgetex", -5, WRITE | FAST).key(1, MODIFIES).event('-', "")
+        .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST] FIELDS count field...", "Reads fields and sets their TTL"), OnKeys(field_expiry::hgetex)),
+    (Spec::new("hsetex", -6, GROW | FAST).key(1, UPDATES).home_if(options::has_fnx).event('-', "")
+        .doc("key [FNX|FXX] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL] FIELDS count (field value)...", "Writes fields with a TTL"), OnKeys(field_expiry::hsetex)),
 ];
 
 #[rustfmt::skip]

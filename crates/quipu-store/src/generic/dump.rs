@@ -1,8 +1,9 @@
 //! `DUMP` and `RESTORE`: the content of a key as bytes, in the formats of Redis.
 //!
-//! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest forms of Redis 7.0.
+//! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest forms of Redis 7.0,
+//! and a hash with expiries of fields as Redis 7.4 does.
 
-use quipu_rdb::{Value, open_dump, seal_dump};
+use quipu_rdb::{REDIS_7_0, REDIS_7_4, Value, mark, open_dump, seal_dump};
 
 use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::{Portable, Store};
@@ -13,15 +14,13 @@ const BUSY: ErrorReply = ErrorReply::new("BUSYKEY Target key name already exists
 const DAMAGED: ErrorReply = ErrorReply::new("ERR DUMP payload version or checksum are wrong");
 const MALFORMED: ErrorReply = ErrorReply::new("ERR Bad data format");
 
-/// The version of the format that Redis 7.0 writes.
-const VERSION: u16 = 10;
-
 /// `DUMP key`.
 pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let mut bytes = Vec::new();
     content.put_rdb(&mut bytes, None, &store.history);
-    reply(out, seal_dump(bytes, VERSION))
+    let version = if bytes[0] == mark::HASH_WITH_EXPIRIES { REDIS_7_4 } else { REDIS_7_0 };
+    reply(out, seal_dump(bytes, version))
 }
 
 /// Generates the functions that pass a whole value to its type.
@@ -59,7 +58,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ
-/// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise. Field expiries are dropped.
+/// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, span, payload, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
@@ -119,7 +118,6 @@ fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
 #[cfg(test)]
 mod tests {
     use fastrand::Rng;
-    use quipu_rdb::mark;
 
     use super::*;
     use crate::Reply;
@@ -138,10 +136,11 @@ mod tests {
     }
 
     /// A key of each type, and a command that reads it.
-    const KEYS: [(&str, &str); 9] = [
+    const KEYS: [(&str, &str); 10] = [
         ("SET string text", "GET string"),
         ("INCRBY number -17", "GET number"),
         ("HSET hash a 1 b two", "HGETALL hash"),
+        ("HSETEX fields PXAT 5000 FIELDS 2 a 1 b 2", "HPEXPIRETIME fields FIELDS 2 a b"),
         ("HINCRBY sums a 5", "HGETALL sums"),
         ("SADD set a b c", "SMEMBERS set"),
         ("ZADD scores -inf a 1.5 b 3 c", "ZRANGE scores 0 -1 WITHSCORES"),
@@ -246,13 +245,13 @@ mod tests {
                     content[at] = rng.u8(..);
                 }
                 content.truncate(content.len() - rng.usize(0..3).min(content.len() - 1));
-                call(&mut store, &[b"RESTORE", b"new", b"0", &seal_dump(content, VERSION), b"REPLACE"]);
+                call(&mut store, &[b"RESTORE", b"new", b"0", &seal_dump(content, REDIS_7_0), b"REPLACE"]);
                 let kept = say(&mut store, "DUMP new");
                 assert!(matches!(kept, Reply::Bulk(_) | Reply::Null), "{kept:?}");
             }
         }
         // A number of elements that the payload does not have.
-        let huge = seal_dump(vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'], VERSION);
+        let huge = seal_dump(vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'], REDIS_7_0);
         let malformed = Reply::Error("ERR Bad data format".into());
         assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &huge]), malformed);
     }

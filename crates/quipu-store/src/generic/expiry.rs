@@ -1,8 +1,9 @@
 //! `EXPIRE` and other commands for expiries.
 
+use crate::causal::real_expiry;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, Result, Unit, integer, is, reply};
-use crate::store::{Store, Ttl, real_expiry};
+use crate::store::{Store, Ttl};
 
 /// Conditions of `EXPIRE`.
 #[derive(Default)]

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::databases::{SAME, name_in};
 use super::dump::copy_part;
+use crate::causal::real_expiry;
 use crate::collections::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
@@ -11,7 +12,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer, is,
     reply, write_map,
 };
-use crate::store::{Store, races, real_expiry};
+use crate::store::{Store, races};
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
 use crate::types::string::writes::write_string;
 use crate::types::{ENTRY, Kind, Typed};

@@ -18,9 +18,8 @@ use std::ops::Range;
 
 use quipu_rdb::{mark, put_text};
 
-use super::expiries::NEVER;
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
-use crate::causal::{History, Incarnation};
+use crate::causal::{History, Incarnation, NEVER};
 use crate::collections::{Container, OVERHEAD, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;

@@ -12,9 +12,8 @@ use std::collections::BTreeMap;
 
 use serde_bytes::Bytes;
 
-use super::expiries::NEVER;
 use super::object::{Env, Object};
-use crate::causal::{Author, Dot, History, Incarnation};
+use crate::causal::{Author, Dot, History, Incarnation, NEVER};
 use crate::ordered;
 use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
 

@@ -17,11 +17,8 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, History, Incarnation};
+use crate::causal::{Author, Dot, History, Incarnation, NEVER};
 use crate::ordered;
-
-/// An expiry that never comes.
-pub(crate) const NEVER: u64 = u64::MAX;
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
 const RETAINED: u64 = 1 << 63;

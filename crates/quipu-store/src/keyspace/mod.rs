@@ -2,6 +2,7 @@
 //!
 //! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
 //! - `expiries.rs`: the expiries of a key, and which count. `expired.rs`: hidden values beside newer ones.
+//! - `fields.rs`: the keys whose hashes have fields with expiries.
 //! - `increments.rs`: the short path of counters. `ids.rs`: counters whose increments have ids.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 //!
@@ -10,6 +11,7 @@
 mod content;
 mod expired;
 mod expiries;
+mod fields;
 mod ids;
 mod increments;
 mod moves;
@@ -22,6 +24,7 @@ use std::ops::Bound;
 
 use smallvec::SmallVec;
 
+pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Cells, Container, Garbage, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
@@ -29,7 +32,8 @@ use crate::number::Number;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
 pub(crate) use content::Content;
 use content::{Contents, Short};
-pub(crate) use expiries::{Expiry, NEVER};
+pub(crate) use expiries::Expiry;
+use fields::FieldIndex;
 use ids::CountersWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
@@ -48,6 +52,8 @@ pub(crate) struct Count {
     hidden: usize,
     /// Keys with an expiry.
     pub(crate) expiring: usize,
+    /// Keys with a field that has an expiry.
+    pub(crate) with_expiring_fields: usize,
 }
 
 impl Count {
@@ -80,6 +86,9 @@ pub struct Keyspace {
     expiries: BTreeSet<(u64, u32)>,
     /// The [cleanup time](Object::cleanup_time) and cell of each key with marks, or new beside hidden values.
     mixed: BTreeSet<(u64, u32)>,
+    fields: FieldIndex,
+    /// The keys in which fields have expired, each with their number, until the store reports them.
+    expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: CountersWithIds,
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
@@ -109,6 +118,8 @@ impl Keyspace {
             expired: 0,
             expiries: BTreeSet::new(),
             mixed: BTreeSet::new(),
+            fields: FieldIndex::default(),
+            expired_fields: Vec::new(),
             with_ids: CountersWithIds::default(),
             pending: Vec::new(),
             fractions: Vec::new(),
@@ -136,9 +147,10 @@ impl Keyspace {
         &mut self.counts[usize::from(place_of(name))]
     }
 
-    /// Hides the keys whose expiry has passed.
+    /// Hides the keys and the fields whose expiry has passed.
     pub(crate) fn set_time(&mut self, now: u64) {
-        if now < self.now {
+        let is_set_back = now < self.now;
+        if is_set_back {
             self.count_hidden(usize::MAX);
             let mut counts = self.counts;
             self.due(now, self.now).for_each(|name| counts[usize::from(place_of(name))].hidden -= 1);
@@ -147,6 +159,33 @@ impl Keyspace {
         }
         self.now = now;
         self.count_hidden(MAX_COUNTED);
+        if is_set_back {
+            self.fields.hiding().clone().into_iter().for_each(|cell| self.hide_fields(cell));
+        }
+        while let Some(cell) = self.fields.due(now) {
+            self.hide_fields(cell);
+        }
+    }
+
+    /// Brings the hash at a cell up to the current time.
+    #[cold]
+    fn hide_fields(&mut self, cell: u32) {
+        let now = self.now;
+        let mut count = 0;
+        self.change(cell, |object| count = object.hide_fields(now));
+        if let Some((name, _)) = self.at(cell).filter(|(_, content)| count > 0 && content.expiry() > now) {
+            self.expired_fields.push((name.to_vec(), count));
+        }
+    }
+
+    /// Takes the keys in which fields have expired since the last call, each with their number.
+    #[inline]
+    pub(crate) fn take_expired_fields(&mut self) -> Vec<(Vec<u8>, usize)> {
+        std::mem::take(&mut self.expired_fields)
+    }
+
+    pub(crate) const fn fields(&self) -> &FieldIndex {
+        &self.fields
     }
 
     /// Counts at most `max` further keys whose expiry has passed.
@@ -328,7 +367,7 @@ impl Keyspace {
         let short = *self.table.at(cell)?.1;
         let cx = ApplyContext { author, history, mark: 0, seed: self.seed };
         let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
-            let fields = self.contents.part_mut::<Fields>(short)?;
+            let fields = self.contents.part_mut::<Fields>(short).filter(|fields| !fields.has_expiries())?;
             let was_visible = fields.is_visible();
             fields.apply_to(field, change, &cx);
             (was_visible, fields)
@@ -383,7 +422,15 @@ impl Keyspace {
         let expiry = object.expiry();
         let was_hidden = was_alive && (expiry, cell) <= self.counted;
         let cleanup_time = object.cleanup_time();
+        let field_times = object.field_times();
         change(&mut object);
+        object.hide_fields(self.now);
+        let new_times = object.field_times();
+        if field_times != new_times {
+            self.fields.update(cell, field_times, new_times);
+            let count = &mut self.counts[place].with_expiring_fields;
+            *count = *count + usize::from(new_times.next.is_some()) - usize::from(field_times.next.is_some());
+        }
         let is_alive = object.kind().is_some();
         let new_expiry = object.expiry();
         let is_hidden = is_alive && (new_expiry, cell) <= self.counted;

@@ -9,16 +9,16 @@ use quipu_crdt::wire;
 use serde::{Deserialize, Serialize};
 
 use super::expired::Expired;
-use super::expiries::{Expiries, Expiry, NEVER};
-use crate::causal::{Author, Dot, History, Incarnation, Sides};
+use super::expiries::{Expiries, Expiry};
+use crate::causal::{Author, Dot, History, Incarnation, NEVER, Sides};
 use crate::collections::{Container, OVERHEAD};
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::string::value::clock;
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, Fields, HllShares, Kind, Members, Part,
-    PartialSums, Parts, Scalar, Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, FieldTimes, Fields, HllShares, Kind,
+    Members, Part, PartialSums, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -144,9 +144,21 @@ impl Object {
             || (!self.has_value() && self.expiries.iter().any(is_own))
     }
 
-    /// Returns true if there is a value, even if readers do not see it because only other sites have it.
+    /// Returns true if there is a value, even if readers do not see it because only other sites have it, or
+    /// because it is an expired field. The result does not depend on the clock.
     pub(crate) fn has_value(&self) -> bool {
-        !self.scalar.is_empty() || self.kind().is_some()
+        !self.scalar.is_empty() || self.kind().is_some() || self.part().is_some_and(Fields::has_expiries)
+    }
+
+    #[inline]
+    pub(crate) fn field_times(&self) -> FieldTimes {
+        self.part().map(Fields::times).unwrap_or_default()
+    }
+
+    /// Hides the fields that have expired by a time, and returns how many were visible.
+    #[inline]
+    pub(super) fn hide_fields(&mut self, now: u64) -> usize {
+        self.parts.find_mut::<Fields>().map_or(0, |fields| fields.set_time(now))
     }
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
@@ -207,6 +219,11 @@ impl Object {
                     let sums = known_sums(seen, env.history);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
+            }
+            Change::FieldExpiry { key, field, .. } => {
+                self.change_scalar_dyn(&Target::field(key, field), env, &|scalar| {
+                    scalar.apply(change, author, env.history, mark);
+                });
             }
             Change::DropOwn { .. } => {
                 self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));

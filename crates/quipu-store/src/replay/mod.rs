@@ -20,9 +20,6 @@ use crate::store::{Store, is_held};
 use crate::types::SortedSet;
 use crate::types::stream::id::Id;
 
-/// The reason for which the TTLs of hash fields are counted as left out.
-pub const FIELD_TTLS: &str = "expiry times of hash fields, which now never expire";
-
 /// The reason for which the IDs that deduplicate `XADD` are counted as left out.
 pub const PRODUCER_IDS: &str = "IDs with which a stream deduplicates XADD";
 
@@ -54,13 +51,15 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     }),
     (&["move"], move_key),
     // Redis 7 replicates `HINCRBYFLOAT` in this form.
-    (&["hset"], |call| (call.rest.len() == 2).then(|| write_fields(call, call.rest))),
+    (&["hset"], |call| {
+        (call.rest.len() == 2).then(|| with_increments(Translation::of(call.args), call, call.rest))
+    }),
     (&["hsetnx"], |call| call.renamed_if(2, "HSET")),
     (&["hsetex"], hsetex),
     (&["hgetdel"], |call| Some(call.renamed("HDEL", listed(call.rest, "fields", 1)?.0))),
-    (&["hexpire", "hexpireat", "hpexpire", "hpexpireat"], |_| Some(Translation::lacking(FIELD_TTLS))),
-    // These change only a representation, or something that is not stored.
-    (&["hpersist", "pfcount", "pfdebug"], |_| Some(Translation::default())),
+    (&["hexpire", "hexpireat", "hpexpire", "hpexpireat"], hexpire),
+    // These change only a representation.
+    (&["pfcount", "pfdebug"], |_| Some(Translation::default())),
     (&["zincrby"], |call| increment_score(call, call.rest)),
     (&["zadd"], zadd),
     (&["xadd"], streams::xadd),
@@ -292,15 +291,31 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     Some(Translation::of(&args).and_increment(&[b"INCRBYFLOAT", call.key], increment).replacing(!keeps_ttl))
 }
 
+/// Translates `HSETEX` without its conditions. Since Redis 8, `HINCRBYFLOAT` is replicated with `KEEPTTL`.
 fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
-    let (pairs, options) = listed(call.rest, "fields", 2)?;
-    let has_ttl = options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
-    Some(Translation { lacks: has_ttl.then_some(FIELD_TTLS), ..write_fields(call, pairs) })
+    let (pairs, mut options) = listed(call.rest, "fields", 2)?;
+    options.retain(|option| !["fnx", "fxx", "nx", "xx"].iter().any(|condition| is(option, condition)));
+    let write = call.renamed("HSETEX", &[&options, counted(call.rest, pairs.len())?].concat());
+    Some(with_increments(write, call, pairs))
 }
 
-/// Translates a write of fields. A single field can be the result of an increment.
-fn write_fields<'a>(call: &SourceCall<'_, 'a>, pairs: &[&'a [u8]]) -> Translation<'a> {
-    let write = call.renamed("HSET", pairs);
+/// Translates `HEXPIRE` and its relatives without their conditions. The source lists only the changed fields.
+fn hexpire<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
+    let (fields, _) = listed(call.rest, "fields", 1)?;
+    Some(Translation::of(&[call.args.get(..3)?, counted(call.rest, fields.len())?].concat()))
+}
+
+/// Returns `FIELDS`, its count, and the `length` arguments that follow.
+fn counted<'a, 'b>(args: &'b [&'a [u8]], length: usize) -> Option<&'b [&'a [u8]]> {
+    args[args.iter().position(|arg| is(arg, "fields"))?..].get(..2 + length)
+}
+
+/// Adds the increments of clients to a write of fields. A single field can be the result of an increment.
+fn with_increments<'a>(
+    write: Translation<'a>,
+    call: &SourceCall<'_, 'a>,
+    pairs: &[&'a [u8]],
+) -> Translation<'a> {
     let [field, value] = pairs else { return write };
     write.and_increment(&[b"HINCRBYFLOAT", call.key, field], call.increments(Some(field), value))
 }

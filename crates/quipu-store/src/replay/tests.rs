@@ -113,9 +113,9 @@ fn a_command_that_clients_have_disturbed_is_reported() {
 /// Each line has commands of the source, a read, and its reply. A `!` marks a command that is reported.
 const COMMANDS: &str = "\
     HSETEX fields KEEPTTL FIELDS 2 pxat 1 fields 2 | HMGET fields pxat fields | 1 2
-    !HSETEX h FIELDS 1 a 5 PXAT 17 | HGETALL h | a 5
+    HSETEX h FXX FIELDS 1 a 5 PXAT 17 | HGETALL h | a 5
     HSET fields a 1 fields 2 c 3; HGETDEL fields FIELDS 2 a fields | HKEYS fields | c
-    HSET h a 1; !HPEXPIREAT h 17 FIELDS 1 a; HPERSIST h FIELDS 1 a | HGET h a | 1
+    HSET h a 1 b 2; HPEXPIREAT h 17 XX FIELDS 2 a b; HPERSIST h FIELDS 1 a | HPEXPIRETIME h FIELDS 2 a b | -1 17
     MSETEX 2 a 1 nx 2 XX PXAT 1000017 | PTTL nx | 17
     SET ifeq ifeq IFDNE nx PXAT 17; SET a pxat IFEQ keepttl | MGET ifeq a | ifeq pxat
     MSET a 1 b 2 c 3; DELEX a; UNLINK b x | KEYS * | c
@@ -150,4 +150,17 @@ fn commands_of_newer_servers_have_their_effect() {
         }
         assert_eq!(shown(&mut store, read), reply, "{line}");
     }
+}
+
+#[test]
+fn only_the_source_expires_its_fields_until_the_replay_ends() {
+    let mut paris = store_at("paris", 1, NOW);
+    replay_all(&mut paris, &format!("HSET h a 1 b 2 c 3; HPEXPIREAT h {} FIELDS 2 a b", NOW + 10));
+    paris.set_time(NOW + 1000);
+    replay_all(&mut paris, &format!("HPEXPIREAT h {} FIELDS 1 b", NOW + 5000));
+    assert_eq!(shown(&mut paris, "HKEYS h"), "a b c");
+    while paris.release_expiries(1) {}
+    paris.set_time(NOW + 2000);
+    assert_eq!(shown(&mut paris, "HKEYS h"), "b c");
+    assert_eq!(shown(&mut paris, "HPTTL h FIELDS 2 b c"), "3000 -1");
 }

@@ -3,11 +3,13 @@
 //! A site writes to an expired key before all sites know that it has expired. It first marks the key, so
 //! every site can tell new values from old. These stay while a site may have prolonged them.
 
-use std::ops::Range;
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 
-use super::replay::real_expiry;
-use crate::causal::{Dot, History};
+use crate::causal::{Dot, History, real_expiry};
 use crate::keyspace::{Expiry, Keyspace, NEVER, Object};
+use crate::types::hash::Place;
+use crate::types::{Fields, Scalar};
 
 /// Keys that a call of [`ExpirySweep::find`] examines in vain at most, for each one that it may remove. A
 /// site that returns after a while does not know the expiries of many keys yet.
@@ -56,6 +58,71 @@ impl ExpirySweep {
         }
         due
     }
+}
+
+/// A search among the fields with expiries. Each call continues where the previous one has stopped.
+#[derive(Default)]
+pub(super) struct FieldSweep {
+    /// The cell of the next key and the place of its next field, unless the search is at its beginning.
+    next: Option<(u32, Place)>,
+}
+
+/// A field that a [`FieldSweep`] has found.
+pub(super) struct FoundField {
+    pub(super) key: Vec<u8>,
+    pub(super) field: Vec<u8>,
+    pub(super) expiry: u64,
+}
+
+impl FieldSweep {
+    /// Returns at most `max` fields of the keys at `cells` whose expiry is among `times`, and that `is_due` accepts.
+    pub(super) fn find(
+        &mut self,
+        keys: &Keyspace,
+        cells: &BTreeSet<u32>,
+        times: &RangeInclusive<u64>,
+        max: usize,
+        is_due: &dyn Fn(u64, &Scalar) -> bool,
+    ) -> Vec<FoundField> {
+        let begin = (*times.start(), 0);
+        let (first_cell, first_place) = self.next.take().unwrap_or((0, begin));
+        let mut due = Vec::new();
+        let mut budget = IN_VAIN.saturating_mul(max);
+        for &cell in cells.range(first_cell..) {
+            let Some((key, content)) = keys.at(cell) else { continue };
+            let from = if cell == first_cell { first_place } else { begin };
+            for (place, field, scalar) in
+                content.part().into_iter().flat_map(|fields: &Fields| fields.by_expiry(from))
+            {
+                if due.len() == max || budget == 0 {
+                    self.next = Some((cell, place));
+                    return due;
+                }
+                budget -= 1;
+                if !times.contains(&place.0) {
+                    break;
+                }
+                if is_due(place.0, scalar) {
+                    due.push(FoundField { key: key.to_vec(), field: field.to_vec(), expiry: place.0 });
+                }
+            }
+        }
+        due
+    }
+
+    /// Returns true if the last call has not reached the end.
+    pub(super) const fn has_more(&self) -> bool {
+        self.next.is_some()
+    }
+}
+
+/// The searches among fields.
+#[derive(Default)]
+pub(super) struct FieldSweeps {
+    /// The searches for expired fields: with all members, and without the absent ones.
+    pub(super) expired: [FieldSweep; 2],
+    /// The search for held expiries.
+    pub(super) held: FieldSweep,
 }
 
 /// Returns the expiries that outlive the hidden values written since a time, or `None` if all must stay.

@@ -44,7 +44,7 @@ use std::borrow::Cow;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
-use crate::causal::{Dot, History, Incarnation, interval};
+use crate::causal::{Dot, History, Incarnation, interval, real_expiry};
 use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
@@ -57,7 +57,7 @@ pub use answers::Answers;
 pub(crate) use events::EXPIRED;
 pub use events::{EventFilter, KeyEvent, KeyEvents};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};
-use expiry::ExpirySweep;
+use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::Recent;
 pub use homes::{Forced, HomeMap};
 use missing::{MissingValues, patched};
@@ -65,7 +65,7 @@ pub use outbox::Outbox;
 pub use peers::PeerStatus;
 use races::Races;
 pub use replay::Replay;
-pub(crate) use replay::{is_held, real_expiry};
+pub(crate) use replay::is_held;
 pub use replication::Receipt;
 use save::Save;
 use scripts::{ScriptSource, Scripts};
@@ -127,6 +127,7 @@ pub struct Store {
     pub(crate) rng: fastrand::Rng,
     databases: Databases,
     sweep: ExpirySweep,
+    field_sweeps: FieldSweeps,
     missing: MissingValues,
     save: Option<Box<Save>>,
     lookups: Lookups,
@@ -167,6 +168,8 @@ pub struct Lookups {
     pub missed: u64,
     /// Keys whose expiry has passed.
     pub expired: u64,
+    /// Fields of hashes whose expiry has passed.
+    pub expired_fields: u64,
     /// Keys that were removed because memory was full.
     pub evicted: u64,
     /// Keys that received changes have deleted. An eviction at another site is such a change.
@@ -196,6 +199,7 @@ impl Store {
             rng: fastrand::Rng::with_seed(seed),
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
+            field_sweeps: FieldSweeps::default(),
             missing: MissingValues::default(),
             save: None,
             lookups: Lookups::default(),
@@ -300,6 +304,21 @@ impl Store {
             self.now = now;
             self.keys.set_time(now);
             self.note_time();
+            for (key, count) in self.keys.take_expired_fields() {
+                self.report_expired_fields(&key, count);
+            }
+        }
+    }
+
+    /// Tells this site's clients that fields of a key have expired. Every site does so for itself.
+    #[cold]
+    fn report_expired_fields(&mut self, key: &[u8], count: usize) {
+        self.lookups.expired_fields += count as u64;
+        self.notify(key);
+        for (class, event, has_happened) in [('h', "hexpired", true), ('g', "del", !self.has(key))] {
+            if has_happened && self.events.includes(class) {
+                self.events.push(event.into(), self.database_of(key));
+            }
         }
     }
 
@@ -456,6 +475,13 @@ impl Store {
     pub fn keys_in(&self, number: usize) -> (usize, usize) {
         let Some(database) = self.databases.get(number) else { return (0, 0) };
         (self.len_of(database), self.keys.count_at(database.place()).expiring)
+    }
+
+    /// Returns the number of hashes in a database that have a field with an expiry.
+    pub fn hashes_with_expiries_in(&self, number: usize) -> usize {
+        self.databases
+            .get(number)
+            .map_or(0, |database| self.keys.count_at(database.place()).with_expiring_fields)
     }
 
     pub(crate) fn len_of(&self, database: Database) -> usize {

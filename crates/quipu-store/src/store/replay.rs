@@ -8,23 +8,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::causal::Dot;
+use crate::causal::{Dot, HELD, real_expiry};
 use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::number::Number;
 use crate::types::{Change, Kind};
-
-/// The bit of a held expiry. Commands accept only expiries below it.
-const HELD: u64 = 1 << 63;
 
 /// Maximum memory for the notes on clients' changes, in bytes.
 const MAX_NOTES: usize = 64 << 20;
 
 /// Estimated memory of a note apart from its names, in bytes.
 const NOTE: usize = 200;
-
-pub(crate) const fn real_expiry(expiry: u64) -> u64 {
-    if expiry == NEVER { NEVER } else { expiry & !HELD }
-}
 
 /// The changes of Quipu's clients to one key.
 #[derive(Default)]

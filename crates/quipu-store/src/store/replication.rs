@@ -2,6 +2,8 @@
 //!
 //! Every change passes these parts in order: a running save, a replay's notes, the keyspace, and watchers.
 
+use std::ops::Range;
+
 use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
@@ -86,11 +88,10 @@ impl Store {
     /// leaves the expiry together with the values.
     fn retain_expiries(&mut self) {
         let written = self.keys.take_written();
-        if written.is_empty() || self.format < RETAINED_EXPIRIES || self.history.settled().is_all() {
+        if written.is_empty() || !self.retains_expiries() {
             return;
         }
-        let first = self.last_number() + 1 - self.outbox.count();
-        let open = Dot::new(self.me, first)..Dot::new(self.me, Dot::PENDING);
+        let open = self.open_changes();
         let mut key = Vec::new();
         for cell in written {
             let Some((name, Content::Object(object))) = self.keys.at(cell) else { continue };
@@ -101,6 +102,16 @@ impl Store {
             let author = Author { dot: self.append(&change), seen: self.history.all_known() };
             self.keys.apply(&change, &author, &self.history);
         }
+    }
+
+    /// Returns true if writes repeat their expiries. A site without others meets no concurrent removal.
+    pub(super) fn retains_expiries(&self) -> bool {
+        self.format >= RETAINED_EXPIRIES && !self.history.settled().is_all()
+    }
+
+    /// Returns the changes of the open frame, with those still to come.
+    pub(super) fn open_changes(&self) -> Range<Dot> {
+        Dot::new(self.me, self.last_number() + 1 - self.outbox.count())..Dot::new(self.me, Dot::PENDING)
     }
 
     /// Numbers a change and puts it into the open frame.

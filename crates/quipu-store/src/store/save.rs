@@ -6,11 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_rdb::{put_database, put_expiry, put_library};
+use quipu_rdb::{REDIS_7_0, REDIS_7_4, put_database, put_expiry, put_library};
 
-use super::replay::real_expiry;
 use super::scripts::Libraries;
-use crate::causal::History;
+use crate::causal::{History, real_expiry};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::keyspace::{Content, Keyspace, NEVER};
 
@@ -30,6 +29,8 @@ pub(super) struct Save {
     bytes: Vec<u8>,
     databases: Databases,
     database: Option<usize>,
+    /// The oldest version of the RDB format that can hold the content.
+    version: u16,
     /// The keys, if a `FLUSHALL` has removed them.
     removed: Option<Keyspace>,
 }
@@ -39,7 +40,12 @@ impl Save {
     pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
         let mut bytes = Vec::new();
         libraries.codes().for_each(|code| put_library(&mut bytes, code));
-        Self { end: keys.end(), bytes, databases, ..Self::default() }
+        let version = if keys.fields().has_any() { REDIS_7_4 } else { REDIS_7_0 };
+        Self { end: keys.end(), bytes, databases, version, ..Self::default() }
+    }
+
+    pub(super) const fn version(&self) -> u16 {
+        self.version
     }
 
     /// Returns the next chunk of about `limit` bytes, and true if it is the last one.

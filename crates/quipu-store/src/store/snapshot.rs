@@ -247,6 +247,11 @@ impl Store {
         Some((bytes, is_last))
     }
 
+    /// Returns the version of the RDB format that the running save needs.
+    pub fn save_version(&self) -> u16 {
+        self.save.as_ref().map_or(quipu_rdb::REDIS_7_0, |save| save.version())
+    }
+
     /// Ends a save, complete or not.
     pub fn end_save(&mut self) {
         if let Some(save) = self.save.take() {

@@ -166,9 +166,15 @@ impl Cluster {
         let number = self.rng.u64(1..9);
         let store = &mut self.sites[site].store;
         let now = store.now();
-        let command = match self.rng.u8(..28) {
+        let command = match self.rng.u8(..36) {
+            28..=30 => format!("HPEXPIRE f{key} {} FIELDS 2 f{part} f0", 1000 * number),
+            31 => format!("HSETEX f{key} PX {} FIELDS 1 f{part} {number}", 1000 * number),
+            32 => format!("HSETEX f{key} KEEPTTL FIELDS 1 f{part} {number}"),
+            33 => format!("HPERSIST f{key} FIELDS 1 f{part}"),
+            34 => format!("HDEL f{key} f{part}"),
+            35 => format!("HINCRBY f{key} f0 {number}"),
             24 => stream_command(&mut self.rng, &format!("e{key}")),
-            25.. => stream_command(&mut self.rng, &format!("p{key}")),
+            25..28 => stream_command(&mut self.rng, &format!("p{key}")),
             19 => list_command(&mut self.rng, &format!("e{key}")),
             20..=22 => list_command(&mut self.rng, &format!("p{key}")),
             23 => format!("PEXPIRE p{key} {}", 1000 * number),

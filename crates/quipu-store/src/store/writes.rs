@@ -8,17 +8,18 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::eviction::{EvictionPool, Policy};
-use super::expiry::kept_expiries;
+use super::expiry::{FoundField, kept_expiries};
 use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
-use crate::causal::Dot;
+use crate::causal::{Dot, HELD, real_expiry};
 use crate::database::{Databases, RESERVED};
 use crate::format::TIMED;
 use crate::keyspace::{Content, Expiry, NEVER, Object};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::stock::is_stock;
+use crate::types::string::expiry::{FieldExpiry, expiry_dots};
 use crate::types::zset::ScoreChange;
-use crate::types::{AnyChange, Change, Fields, Ids, Target, Visible};
+use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
 
 /// The writing of a data type's whole value under a key without content. Each type in the list implements it.
 pub(crate) trait Portable {
@@ -140,7 +141,7 @@ impl Store {
         has_expiry
     }
 
-    /// Removes what has expired in at most `max` keys, and returns their number. All present members must
+    /// Removes what has expired in at most `max` keys and `max` fields, and returns the larger number. All present members must
     /// have reached the time `until`, and have all changes of `known_by_all` since then at the latest. So
     /// none can still prolong an expiry that is among these changes. Other keys stay.
     ///
@@ -160,10 +161,27 @@ impl Store {
         for key in &due {
             if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
         }
+        let fields = self.expire_fields(since, until, known_by_all, max);
         // No expiry needs the times of older changes any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
         self.history.times.forget(needed.saturating_sub(TIMES));
+        due.len().max(fields)
+    }
+
+    /// Removes at most `max` expired fields, and returns their number. The arguments are those of [`Self::expire`].
+    fn expire_fields(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
+        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
+        let is_due = |time, field: &Scalar| {
+            (time + TAKEOVER <= until || expiry_dots(field).any(|dot| dot.incarnation() == self.me))
+                && expiry_dots(field).all(is_known)
+                && !field.has(&|dot| self.history.time(dot) < since)
+        };
+        let sweep = &mut self.field_sweeps.expired[usize::from(since > 0)];
+        let due = sweep.find(&self.keys, self.keys.fields().hiding(), &(0..=until), max, &is_due);
+        for FoundField { key, field, .. } in &due {
+            self.clear_field(key, field);
+        }
         due.len()
     }
 
@@ -277,6 +295,47 @@ impl Store {
         self.change(&Change::Clear { at, seen: borrowed(&sums) });
     }
 
+    /// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
+    pub(crate) fn expire_field_at(&mut self, key: &[u8], field: &[u8], expiry: u64) -> bool {
+        let expiry = if expiry == NEVER { NEVER } else { self.replay.held(expiry) };
+        let stays = expiry > self.now;
+        if stays {
+            self.set_field_expiry(key, field, expiry, false)
+        } else {
+            self.clear_field(key, field)
+        }
+        stays
+    }
+
+    /// Prepares a field for an increment. An expired field begins anew, and any other retains its expiry.
+    pub(crate) fn refresh_field(&mut self, key: &[u8], field: &[u8]) {
+        let index = self.keys.fields();
+        if !index.has_any() && index.hiding().is_empty() {
+            return;
+        }
+        let Some(fields) = self.keys.content(key).and_then(Content::part::<Fields>) else { return };
+        let Some(until) = fields.expiry(field).filter(|until| *until < HELD) else { return };
+        if until <= self.now {
+            self.clear_field(key, field);
+            if self.retains_expiries() {
+                // A concurrent increment has retained the passed expiry, which would hide the new value, too.
+                self.set_field_expiry(key, field, NEVER, true);
+            }
+        } else if self.retains_expiries() {
+            let open = self.open_changes();
+            if !fields.scalar(field).is_some_and(|scalar| expiry_dots(&scalar).any(|dot| open.contains(&dot)))
+            {
+                self.set_field_expiry(key, field, until, true);
+            }
+        }
+    }
+
+    fn set_field_expiry(&mut self, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
+        let scalar = self.keys.content(key).and_then(|content| content.part::<Fields>()?.scalar(field));
+        let expiry = FieldExpiry::new(scalar.as_deref(), until, is_retained);
+        self.change(&Change::FieldExpiry { key: Bytes::new(key), field: Bytes::new(field), expiry });
+    }
+
     /// Writes a field of the reserved key.
     pub fn write_reserved(&mut self, field: &[u8], value: &[u8]) {
         self.write_field(RESERVED, field, value);
@@ -327,15 +386,22 @@ impl Store {
     pub fn release_expiries(&mut self, max: usize) -> bool {
         let members = self.keys.get(RESERVED, self.now).and_then(Content::part::<Fields>);
         let me = self.id().node;
-        let due = self.replay.release(&self.keys, max, |dot| {
+        let may_release = |dot: Dot| {
             let site = self.history.id(dot.incarnation()).node;
             let entry = members.map(|members| members.visible(site.as_str().as_bytes(), &self.history));
             site == me || matches!(entry, None | Some(Visible::Nothing))
-        });
+        };
+        let due = self.replay.release(&self.keys, max, may_release);
+        let is_due = |_, field: &Scalar| expiry_dots(field).all(may_release);
+        let holding = self.keys.fields().holding();
+        let fields = self.field_sweeps.held.find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
+        for FoundField { key, field, expiry } in fields {
+            self.set_field_expiry(&key, &field, real_expiry(expiry).max(self.now + 1), false);
+        }
         for (key, expiry) in due {
             // A key whose time has passed expires as others do, so a concurrent extension still counts.
             self.set_expiry(&key, expiry.max(self.now + 1));
         }
-        self.replay.is_releasing()
+        self.replay.is_releasing() || self.field_sweeps.held.has_more()
     }
 }

@@ -12,6 +12,7 @@ use crate::format::OLDEST;
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
+use crate::types::string::expiry::FieldExpiry;
 
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -122,6 +123,8 @@ pub(crate) enum Change<'a> {
     /// Repeats the expiry that the author saw when it wrote to the key in this frame. `since` is as in
     /// [`Change::Expiry`]. Since format 6.
     Retain { key: &'a Bytes, since: u64, until: u64 },
+    /// Sets or retains the expiry of a hash field. Since format 6.
+    FieldExpiry { key: &'a Bytes, field: &'a Bytes, expiry: FieldExpiry },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -221,8 +224,14 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Series { .. } | Self::Mode { .. } | Self::Event { .. } | Self::Retain { .. })
-        {
+        if matches!(
+            self,
+            Self::Series { .. }
+                | Self::Mode { .. }
+                | Self::Event { .. }
+                | Self::FieldExpiry { .. }
+                | Self::Retain { .. }
+        ) {
             6
         } else if matches!(
             self,
@@ -302,6 +311,7 @@ impl Change<'_> {
             | Self::Part { key, .. }
             | Self::Expiry { key, .. }
             | Self::Retain { key, .. }
+            | Self::FieldExpiry { key, .. }
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],

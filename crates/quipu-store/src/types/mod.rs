@@ -36,7 +36,7 @@ use crate::collections::Container;
 use change::FieldSum;
 pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, SeenSums, Target};
 pub(crate) use counter::ids::Ids;
-pub(crate) use hash::Fields;
+pub(crate) use hash::{FieldTimes, Fields};
 pub(crate) use hll::HllShares;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};

@@ -9,6 +9,7 @@ use quipu_store::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Reply, Sto
 mod bits;
 mod eviction;
 mod expiry;
+mod fields;
 mod ids;
 mod lists;
 mod retained;

@@ -31,3 +31,8 @@ fn check(recorded: &str) {
 fn ranks_comparisons_and_removals_of_entries_reply_as_in_redis() {
     check(include_str!("recorded/newer.txt"));
 }
+
+#[test]
+fn expiries_of_fields_reply_as_in_redis() {
+    check(include_str!("recorded/fields.txt"));
+}

@@ -14,8 +14,28 @@ const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit
 const OTHER_ARITY: [&str; 4] = ["command|getkeys", "command|getkeysandflags", "zrank", "zrevrank"];
 
 /// Commands and subcommands that Redis 7.0 lacks.
-const NEWER: &[&str] =
-    &["client|no-touch", "client|setinfo", "delex", "delifeq", "digest", "waitaof", "xackdel", "xdelex"];
+const NEWER: &[&str] = &[
+    "client|no-touch",
+    "client|setinfo",
+    "delex",
+    "delifeq",
+    "digest",
+    "hexpire",
+    "hexpireat",
+    "hexpiretime",
+    "hgetdel",
+    "hgetex",
+    "hpersist",
+    "hpexpire",
+    "hpexpireat",
+    "hpexpiretime",
+    "hpttl",
+    "hsetex",
+    "httl",
+    "waitaof",
+    "xackdel",
+    "xdelex",
+];
 
 /// Subcommands for modules, which Quipu does not have.
 const MISSING: [&str; 3] = ["module|load", "module|loadex", "module|unload"];

@@ -1,11 +1,14 @@
 //! Hashes. Each field is a string or counter of its own, so changes of different fields do not conflict.
 
+pub(crate) mod expiry;
+
 use std::borrow::Cow;
 
 use crate::types::stock::writes::renew_stock;
 use quipu_rdb::Value;
 
 use super::Fields;
+use crate::causal::{NEVER, real_expiry};
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
 use crate::store::{Portable, Store, races};
@@ -167,6 +170,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 }
 
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
+    store.refresh_field(key, field);
     let at = Target::field(key, field);
     let total = total_after(store, at, &by);
     store.change(&Change::Increment { at, total, by });
@@ -174,17 +178,28 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
 
 impl Portable for Fields {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        for (field, scalar) in self.iter().filter(|(_, scalar)| scalar.is_alive()) {
-            let value = scalar.visible(&store.history).to_bytes().unwrap_or_default();
+        for (field, _) in self.iter() {
+            let Some(value) = self.visible(field, &store.history).to_bytes() else { continue };
             store.write_field(key, field, &value);
+            if let Some(until) = self.expiry(field).filter(|until| *until != NEVER) {
+                store.expire_field_at(key, field, real_expiry(until));
+            }
         }
     }
 
+    fn check_dump(store: &Store, value: &Value) -> Result {
+        let has_expiry = matches!(value, Value::Hash(_, expiries) if expiries.iter().any(|until| *until > 0));
+        if has_expiry { expiry::require_format(store) } else { Ok(()) }
+    }
+
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::Hash(texts) = value else { return None };
-        let mut texts = texts.iter();
+        let Value::Hash(texts, expiries) = value else { return None };
+        let (mut texts, mut expiries) = (texts.iter(), expiries.iter());
         while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
             store.write_field(key, field, value);
+            if let Some(until) = expiries.next().filter(|until| **until > 0) {
+                store.expire_field_at(key, field, expiry::LATEST.min(*until));
+            }
         }
         renew_stock(store, key);
         Some(())

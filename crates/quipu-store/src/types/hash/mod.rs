@@ -1,7 +1,11 @@
 //! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different
-//! fields do not conflict. `commands.rs` has `HSET` and its relatives.
+//! fields do not conflict.
+//!
+//! - `schedule.rs`: the fields in the order of their expiries. A hash with expiries is always a table.
+//! - `commands.rs`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
 
 pub(crate) mod commands;
+mod schedule;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -11,11 +15,14 @@ use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
+use super::string::expiry::expiry_of;
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
-use crate::causal::{Author, History, Incarnation};
+use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
 use crate::collections::{Cells, Either, OVERHEAD, Table};
 use crate::types::string::Visible;
+use schedule::Schedule;
+pub(crate) use schedule::{FieldTimes, Place};
 
 /// Maximum number of fields, and length of a name or value, of a hash that Redis stores as a listpack.
 const SMALL: (usize, usize) = (512, 64);
@@ -27,10 +34,11 @@ pub(crate) type Fields = ScalarMap<FieldTable>;
 #[derive(Clone)]
 pub(crate) struct FieldTable {
     table: Table<Scalar>,
-    /// The cells of the fields that have a value.
+    /// The cells of the fields that have a value and have not expired.
     alive: Cells,
     /// Number of fields with increments.
     incremented: usize,
+    schedule: Option<Box<Schedule>>,
 }
 
 impl Fields {
@@ -49,7 +57,14 @@ impl Fields {
         match self {
             Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| packed::visible(&entry)),
             Self::Large(large) => {
-                large.table.get(field).map_or(Visible::Nothing, |scalar| scalar.visible(history))
+                let is_hidden = |scalar| {
+                    large
+                        .schedule
+                        .as_ref()
+                        .is_some_and(|schedule| has_passed(expiry_of(scalar), schedule.now()))
+                };
+                let scalar = large.table.get(field).filter(|scalar| !is_hidden(scalar));
+                scalar.map_or(Visible::Nothing, |scalar| scalar.visible(history))
             }
         }
     }
@@ -66,7 +81,7 @@ impl Fields {
         }
     }
 
-    /// Returns the written values and the increments of a field.
+    /// Returns the written values and the increments of a field, even if it has expired.
     pub(crate) fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => block.find(field).ok().map(|entry| Cow::Owned(block.value(&entry))),
@@ -124,11 +139,52 @@ impl Fields {
     }
 }
 
+/// Expiries of fields.
+impl Fields {
+    /// Returns true if some field stores an expiry.
+    #[inline]
+    pub(crate) fn has_expiries(&self) -> bool {
+        self.schedule().is_some()
+    }
+
+    /// Returns the [expiry](expiry_of) of a field that stores one, even if it has passed.
+    pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
+        self.schedule().and_then(|_| expiry_of(self.table()?.get(field)?))
+    }
+
+    /// Returns the fields in the order of their expiries, from a place on.
+    pub(crate) fn by_expiry(&self, from: Place) -> impl Iterator<Item = (Place, &[u8], &Scalar)> {
+        let places = self.schedule().into_iter().flat_map(move |schedule| schedule.from(from));
+        places.filter_map(|place| self.table()?.at(place.1).map(|(name, scalar)| (place, name, scalar)))
+    }
+
+    #[inline]
+    pub(crate) fn times(&self) -> FieldTimes {
+        self.schedule().map(Schedule::times).unwrap_or_default()
+    }
+
+    /// Hides the fields that have expired by a time, and returns how many were visible.
+    #[inline]
+    pub(crate) fn set_time(&mut self, now: u64) -> usize {
+        let Self::Large(large) = self else { return 0 };
+        large.schedule.as_mut().map_or(0, |schedule| schedule.set_time(now, &mut large.alive))
+    }
+
+    #[inline]
+    fn schedule(&self) -> Option<&Schedule> {
+        if let Self::Large(large) = self { large.schedule.as_deref() } else { None }
+    }
+}
+
+fn has_passed(expiry: Option<u64>, now: u64) -> bool {
+    expiry.is_some_and(|until| until <= now)
+}
+
 impl ScalarTable for FieldTable {
     type Entry = Scalar;
 
     fn new(seed: u64) -> Self {
-        Self { table: Table::new(seed), alive: Cells::default(), incremented: 0 }
+        Self { table: Table::new(seed), alive: Cells::default(), incremented: 0, schedule: None }
     }
 
     fn table(&self) -> &Table<Scalar> {
@@ -158,10 +214,17 @@ impl ScalarTable for FieldTable {
 
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
         let Some(scalar) = self.table.at_mut(cell) else { return };
-        let was_alive = scalar.is_alive();
+        let now = self.schedule.as_deref().map_or(0, Schedule::now);
+        let old_expiry = self.schedule.as_ref().and_then(|_| expiry_of(scalar));
+        let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
         let was_incremented = scalar.has_increments();
         change(scalar);
-        match (was_alive, scalar.is_alive()) {
+        let expiry = expiry_of(scalar);
+        if expiry != old_expiry {
+            self.schedule.get_or_insert_default().replace(cell, old_expiry, expiry);
+            self.schedule.take_if(|schedule| schedule.is_empty());
+        }
+        match (was_alive, scalar.is_alive() && !has_passed(expiry, now)) {
             (false, true) => self.alive.insert(cell),
             (true, false) => self.alive.remove(cell),
             _ => {}
@@ -194,17 +257,28 @@ impl Part for Fields {
         let (max, longest) = SMALL;
         let is_small = self.len() <= max
             && self.pairs(history).all(|(name, value)| name.len().max(value.len()) <= longest);
-        if is_small { "listpack" } else { "hashtable" }
+        match is_small {
+            true if self.has_expiries() => "listpackex",
+            true => "listpack",
+            false => "hashtable",
+        }
     }
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, history: &History) -> u8 {
         let pairs: Vec<_> = self.pairs(history).collect();
+        let expiry = |name| self.expiry(name).filter(|until| *until != NEVER).map(real_expiry);
+        let first = pairs.iter().filter_map(|(name, _)| expiry(name)).min();
+        bytes.extend(first.into_iter().flat_map(u64::to_le_bytes));
         put_number(bytes, pairs.len() as u64);
-        for (name, value) in pairs {
+        for (name, value) in &pairs {
+            if let Some(first) = first {
+                // Expiries count from the first one, and 0 stands for none.
+                put_number(bytes, expiry(name).map_or(0, |until| until - first + 1));
+            }
             put_text(bytes, name);
-            put_text(bytes, &value);
+            put_text(bytes, value);
         }
-        mark::HASH
+        if first.is_some() { mark::HASH_WITH_EXPIRIES } else { mark::HASH }
     }
 
     fn memory(&self, history: &History, samples: usize) -> usize {

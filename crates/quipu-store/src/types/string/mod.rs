@@ -29,10 +29,12 @@
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
+//! - `expiry.rs`: the expiry of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
 pub(crate) mod commands;
+pub(crate) mod expiry;
 mod merge;
 pub(super) mod packed;
 mod score;
@@ -384,13 +386,13 @@ impl Scalar {
 
     /// Returns the writes whose value this store has.
     fn present(&self) -> impl Iterator<Item = &ScalarWrite> {
-        self.writes().filter(|write| !write.value.is_missing())
+        self.writes().filter(|write| write.value.is_present())
     }
 
     /// Returns the written value, if there is nothing else. Most strings are like that.
     #[inline]
     fn only_write(&self) -> Option<&ScalarWrite> {
-        if self.more.is_none() { self.write.as_ref().filter(|write| !write.value.is_missing()) } else { None }
+        if self.more.is_none() { self.write.as_ref().filter(|write| write.value.is_present()) } else { None }
     }
 
     fn latest(&self, history: &History) -> Option<&ScalarWrite> {
@@ -454,6 +456,7 @@ impl Scalar {
             }
             Change::Write { time, value, seen, .. } => self.write(author, *time, value, &own(seen)),
             Change::Clear { seen, .. } => self.clear(author, &own(seen)),
+            Change::FieldExpiry { expiry, .. } => expiry.add_to(self, author),
             _ => {}
         }
     }

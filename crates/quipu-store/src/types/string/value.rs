@@ -46,7 +46,12 @@ const TIME_BITS: u32 = 62;
 
 impl Serialize for ScalarWrite {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let state = self.value.state().map_or(0, |state| state as u64) << TIME_BITS;
+        // A missing value has no bytes, so format 6 uses its state with bytes for an expiry.
+        let state = match self.value.state() {
+            None => 0,
+            Some(ValueState::Expiry) => ValueState::Missing as u64,
+            Some(state) => state as u64,
+        } << TIME_BITS;
         let value = Bytes::new(self.value.bytes());
         EncodedWrite { dot: self.dot, at: self.at | state, value }.serialize(serializer)
     }
@@ -59,7 +64,8 @@ impl<'de> Deserialize<'de> for ScalarWrite {
         let value = match at >> TIME_BITS {
             0 => Value::Whole(value.into_vec().into()),
             1 => other(ValueState::Patched),
-            2 => other(ValueState::Missing),
+            2 if value.is_empty() => other(ValueState::Missing),
+            2 => other(ValueState::Expiry),
             _ => other(ValueState::Replaced),
         };
         Ok(Self { dot, at: at & ((1 << TIME_BITS) - 1), value })
@@ -83,6 +89,8 @@ pub(crate) enum ValueState {
     Missing,
     /// A missing value replaces this one. Readers see it until that one is there.
     Replaced,
+    /// The bytes are no value, but an encoded [`FieldExpiry`](super::expiry::FieldExpiry).
+    Expiry,
 }
 
 impl Value {
@@ -101,6 +109,12 @@ impl Value {
     #[inline]
     pub(crate) fn is_missing(&self) -> bool {
         self.state() == Some(ValueState::Missing)
+    }
+
+    /// Returns true if the bytes are a value that readers can see.
+    #[inline]
+    pub(crate) fn is_present(&self) -> bool {
+        !matches!(self.state(), Some(ValueState::Missing | ValueState::Expiry))
     }
 
     #[inline]
@@ -151,7 +165,7 @@ impl Value {
         match self.state() {
             Some(ValueState::Missing) => Self::Whole(whole.into()),
             Some(ValueState::Patched) => Self::Whole(self.into_vec().into()),
-            Some(ValueState::Replaced) | None => self,
+            Some(ValueState::Replaced | ValueState::Expiry) | None => self,
         }
     }
 

@@ -1,0 +1,48 @@
+//! The keys whose hashes have fields with expiries.
+
+use std::collections::BTreeSet;
+
+use crate::types::FieldTimes;
+
+/// The cells of these keys, by what has to be done for them.
+#[derive(Default)]
+pub(crate) struct FieldIndex {
+    /// The keys with a field that will expire, each after the first such time.
+    ahead: BTreeSet<(u64, u32)>,
+    hiding: BTreeSet<u32>,
+    holding: BTreeSet<u32>,
+}
+
+impl FieldIndex {
+    /// Notes a change of the key at a cell.
+    pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
+        if let Some(time) = old.next {
+            self.ahead.remove(&(time, cell));
+        }
+        self.ahead.extend(new.next.map(|time| (time, cell)));
+        for (cells, is_member) in [(&mut self.hiding, new.has_hidden), (&mut self.holding, new.has_held)] {
+            _ = if is_member { cells.insert(cell) } else { cells.remove(&cell) };
+        }
+    }
+
+    /// Returns a key with a field that has expired by a time and is not hidden yet.
+    #[inline]
+    pub(super) fn due(&self, now: u64) -> Option<u32> {
+        self.ahead.first().filter(|(time, _)| *time <= now).map(|(_, cell)| *cell)
+    }
+
+    /// Returns true if some visible field has an expiry.
+    pub(crate) fn has_any(&self) -> bool {
+        !self.ahead.is_empty()
+    }
+
+    /// Returns the keys with expired fields that are not removed yet.
+    pub(crate) const fn hiding(&self) -> &BTreeSet<u32> {
+        &self.hiding
+    }
+
+    /// Returns the keys with expiries of fields that are held for a followed Redis.
+    pub(crate) const fn holding(&self) -> &BTreeSet<u32> {
+        &self.holding
+    }
+}

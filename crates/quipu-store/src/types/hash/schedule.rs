@@ -1,0 +1,77 @@
+//! The fields of one hash in the order of their expiries.
+//!
+//! An expired field stays in the table until no site can have extended its TTL. Meanwhile its cell is not among
+//! those with a value, so that counts and scans need no filter.
+
+use std::collections::BTreeSet;
+
+use crate::causal::{HELD, NEVER};
+use crate::collections::Cells;
+
+/// The expiry of a field, and its cell.
+pub(crate) type Place = (u64, u32);
+
+/// The fields of a hash that store an expiry.
+#[derive(Clone, Default)]
+pub(super) struct Schedule {
+    places: BTreeSet<Place>,
+    /// The time up to which expired fields are hidden.
+    now: u64,
+}
+
+/// The facts about the expiries of a hash's fields by which the keyspace finds the hash.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct FieldTimes {
+    /// The time at which the next field expires.
+    pub(crate) next: Option<u64>,
+    /// True if some field has expired, and is not removed yet.
+    pub(crate) has_hidden: bool,
+    /// True if some expiry is held for a followed Redis.
+    pub(crate) has_held: bool,
+}
+
+impl Schedule {
+    /// Notes that the expiry of the field at a cell has changed.
+    pub(super) fn replace(&mut self, cell: u32, old: Option<u64>, new: Option<u64>) {
+        if let Some(old) = old {
+            self.places.remove(&(old, cell));
+        }
+        self.places.extend(new.map(|new| (new, cell)));
+    }
+
+    /// Takes the fields that have expired by `now` out of `visible`, and returns their number. If the clock was
+    /// set back, it puts fields back.
+    pub(super) fn set_time(&mut self, now: u64, visible: &mut Cells) -> usize {
+        let before = std::mem::replace(&mut self.now, now);
+        let between = self.from((before.min(now).saturating_add(1), 0));
+        let cells = between.take_while(|(until, _)| *until <= before.max(now)).map(|(_, cell)| cell);
+        if now < before {
+            cells.for_each(|cell| visible.insert(cell));
+            return 0;
+        }
+        cells.map(|cell| visible.remove(cell)).count()
+    }
+
+    pub(super) const fn now(&self) -> u64 {
+        self.now
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.places.is_empty()
+    }
+
+    /// Returns the fields from a place on.
+    pub(super) fn from(&self, place: Place) -> impl Iterator<Item = Place> {
+        self.places.range(place..).copied()
+    }
+
+    pub(super) fn times(&self) -> FieldTimes {
+        let first =
+            |time| self.from((time, 0)).next().map(|(until, _)| until).filter(|until| *until != NEVER);
+        FieldTimes {
+            next: first(self.now.saturating_add(1)),
+            has_hidden: first(0).is_some_and(|until| until <= self.now),
+            has_held: first(HELD).is_some(),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Expiries of hash fields, since format 6.
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Cursor, Database, EventFilter, FORMAT, Replies, Store, execute};
+
+use super::{BEGIN, Sites, lines, show};
+
+fn answers(sites: &mut Sites, question: &str) -> [String; 2] {
+    [0, 1].map(|site| show(&sites.call(site, question)))
+}
+
+fn pass(sites: &mut Sites, seconds: u64) {
+    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 1000 * seconds));
+}
+
+fn known(commands: &str) -> Sites {
+    Sites::apart(FORMAT, commands, (0, ""), (1, ""), 0)
+}
+
+/// Lets the first site remove what has expired, as if members were absent since a time.
+fn remove_expired(sites: &mut Sites, since: u64) -> usize {
+    let (version, now) = (sites.stores[0].version(), sites.stores[0].now());
+    let count = sites.stores[0].expire(since, now, &version, 100);
+    sites.heal();
+    count
+}
+
+#[test]
+fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
+    // The second command runs later by the clock: after this many seconds.
+    for (one, other, seconds, value, ttl) in [
+        ("HEXPIRE h 500 FIELDS 1 f", "HEXPIRE h 100 FIELDS 1 f", 1, "10", "499"),
+        ("HPERSIST h FIELDS 1 f", "HEXPIRE h 100 FIELDS 1 f", 1, "10", "-1"),
+        ("HSET h f 2", "HEXPIRE h 100 FIELDS 1 f", 1, "2", "-1"),
+        ("HSETEX h EX 100 FIELDS 1 f 2", "HSET h f 3", 1, "3", "-1"),
+        ("HSET h f 2", "HSETEX h EX 100 FIELDS 1 f 3", 1, "3", "100"),
+        ("HSETEX h EX 500 FIELDS 1 f 2", "HSETEX h EX 100 FIELDS 1 f 3", 1, "3", "100"),
+        ("HSETEX h EX 100 FIELDS 1 f 2", "HSET h f 2", 0, "2", "-1"),
+        ("HINCRBY h f 1", "HEXPIRE h 5 FIELDS 1 f", 1, "11", "5"),
+        ("HINCRBY h f 1", "HPERSIST h FIELDS 1 f", 1, "11", "-1"),
+        ("HINCRBY h f 1", "HSET h f 2", 1, "3", "-1"),
+        ("HINCRBY h f 1", "HDEL h f", 1, "1", "59"),
+        ("HINCRBY h f 1", "DEL h", 1, "1", "59"),
+        ("HINCRBY h f 1", "FLUSHALL", 1, "1", "59"),
+        ("HSETEX h KEEPTTL FIELDS 1 f 2", "HDEL h f", 1, "2", "59"),
+        ("HEXPIRE h 500 FIELDS 1 f", "HDEL h f", 1, "nothing", "-2"),
+        // The second site sees the field expire.
+        ("HEXPIRE h 500 FIELDS 1 f", "", 100, "10", "400"),
+        ("HINCRBY h f 1", "", 100, "nothing", "-2"),
+        ("HINCRBY h f 1", "HINCRBY h f 5", 100, "6", "-1"),
+        ("HINCRBY h f 1", "HSETEX h KEEPTTL FIELDS 1 f 5", 100, "6", "-1"),
+    ] {
+        for before in ["SET k v; HSETEX h EX 60 FIELDS 1 f 10", "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f"] {
+            for (first, second) in [(0, 1), (1, 0)] {
+                let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1000 * seconds);
+                pass(&mut sites, seconds);
+                let ttl = format!("{{{ttl}}}");
+                let case = format!("{before} | {one} || {other}");
+                assert_eq!(answers(&mut sites, "HGET h f"), [value, value], "{case}");
+                assert_eq!(answers(&mut sites, "HTTL h FIELDS 1 f"), [&*ttl, &*ttl], "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_ttl_covers_all_values_that_its_author_had_seen() {
+    let mut sites = Sites::apart(FORMAT, "SET other 1", (0, "HSET h f a"), (1, "HSET h f b"), 0);
+    sites.call(0, "HEXPIRE h 5 FIELDS 1 f");
+    sites.heal();
+    assert_eq!(answers(&mut sites, "HTTL h FIELDS 1 f"), ["{5}", "{5}"]);
+}
+
+#[test]
+fn no_command_shows_an_expired_field() {
+    let mut sites = known("HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1");
+    pass(&mut sites, 5);
+    lines("COPY h copy; EXPIRE all 100").for_each(|line| _ = sites.call(0, line));
+    sites.heal();
+    for (question, answer) in [
+        ("HGETALL h", "{2 stays}"),
+        ("HGETALL copy", "{2 stays}"),
+        ("HLEN h", "1"),
+        ("HMGET h goes", "{nothing}"),
+        ("HEXISTS h goes", "0"),
+        ("HSCAN h 0", "{0 {2 stays}}"),
+        ("HRANDFIELD h -2", "{stays stays}"),
+        ("KEYS *", "{copy h}"),
+        ("DBSIZE", "2"),
+        ("TYPE all", "none"),
+        ("TTL all", "-2"),
+        ("HSETNX h goes 3", "1"),
+        ("SADD all x", "1"),
+    ] {
+        assert_eq!(answers(&mut sites, question), [answer, answer], "{question}");
+    }
+}
+
+#[test]
+fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
+    let mut sites = known("HSETEX h EX 5 FIELDS 1 f 1");
+    pass(&mut sites, 10);
+    sites.stores[0].set_time_back(BEGIN);
+    assert_eq!(answers(&mut sites, "DBSIZE"), ["1", "0"]);
+    assert_eq!(answers(&mut sites, "HLEN h"), ["1", "0"]);
+}
+
+#[test]
+fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
+    let before = "HSETEX h EX 5 FIELDS 2 a 1 b 2; HINCRBY h a 1; HSETEX i EX 60 FIELDS 1 f 1";
+    let mut sites =
+        Sites::apart(FORMAT, before, (0, "HDEL i f"), (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"), 0);
+    pass(&mut sites, 10);
+    assert_eq!(remove_expired(&mut sites, 0), 3);
+    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+}
+
+#[test]
+fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
+    let mut sites = known("HSETEX h EX 60 FIELDS 1 old 1");
+    pass(&mut sites, 30);
+    sites.call(0, "HSETEX h EX 5 FIELDS 1 new 1");
+    pass(&mut sites, 100);
+    assert_eq!([BEGIN + 20_000, BEGIN + 20_000, 0].map(|since| remove_expired(&mut sites, since)), [1, 0, 1]);
+}
+
+#[test]
+fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
+    let mut sites = known("HSET h a 1 b 2 c 3; HEXPIRE h 5 FIELDS 2 a b; HEXPIRE h 60 FIELDS 1 c");
+    sites.stores[0].set_time(BEGIN + 10_000);
+    let me = ReplicaId::new(NodeName::new("a"), 2);
+    let mut restored = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
+    let mut next = Some(Cursor::default());
+    while let Some(from) = next {
+        let (chunk, after) = sites.stores[0].snapshot_chunk(from, 1);
+        restored.add_chunk(&chunk).unwrap();
+        next = after;
+    }
+    sites.stores[0] = restored;
+    assert_eq!(show(&sites.call(0, "HKEYS h")), "{c}");
+    sites.call(1, "HEXPIRE h 30 FIELDS 1 a");
+    pass(&mut sites, 10);
+    sites.heal();
+    assert_eq!(answers(&mut sites, "HTTL h FIELDS 3 a b c"), ["{-2 20 50}", "{-2 20 50}"]);
+}
+
+#[test]
+fn each_site_reports_expired_fields_to_its_own_clients() {
+    let mut sites = known("HSETEX h EX 5 FIELDS 2 a 1 b 2; HSETEX h EX 9 FIELDS 1 c 3");
+    let store = &mut sites.stores[1];
+    store.events.set_filter(EventFilter { classes: "hg".into(), has_remote_writes: false });
+    let changes = store.watches.watch(b"h");
+    for (seconds, wanted) in [(4, &[][..]), (5, &["hexpired"]), (9, &["hexpired", "del"])] {
+        store.set_time(BEGIN + 1000 * seconds);
+        assert_eq!(store.events.take().into_iter().map(|event| event.name).collect::<Vec<_>>(), wanted);
+    }
+    assert_eq!((store.watches.changes_of(b"h"), store.lookups().expired_fields), (changes + 2, 3));
+}
+
+#[test]
+fn fields_get_no_ttl_while_a_site_runs_an_older_release() {
+    let mut sites = Sites::of(5);
+    sites.call(0, "HSETEX h KEEPTTL FIELDS 1 f 1");
+    for line in ["HEXPIRE h 5 FIELDS 1 f", "HSETEX h EX 5 FIELDS 1 f 2", "HGETEX h EX 5 FIELDS 1 f"] {
+        let mut replies = Replies::default();
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
+        assert!(show(&replies.take()[0]).contains("older Quipu"), "{line}");
+    }
+    assert_eq!(show(&sites.call(0, "HGETEX h PERSIST FIELDS 1 f")), "{1}");
+}
