@@ -259,7 +259,7 @@ impl Buffers {
     }
 
     /// Returns the size of the replies and messages that are not sent yet.
-    pub(super) fn output(&self) -> usize {
+    pub(crate) fn output(&self) -> usize {
         self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
     }
 

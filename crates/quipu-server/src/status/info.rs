@@ -16,11 +16,12 @@ use crate::link::state::Link;
 use crate::metrics::process::{cpu_time, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
+use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
 /// The version of Redis whose commands and errors the server imitates.
-const REDIS: &str = "7.0.15";
+const REDIS: &str = "7.4.0";
 
 /// Writes the reply to `HELLO` for the client with this id.
 pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
@@ -54,6 +55,7 @@ const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
     ("Stats", stats),
     ("Replication", replication),
     ("CPU", cpu),
+    ("Modules", |_, _| {}),
     ("Cluster", cluster),
     ("Queues", queues),
     ("Errorstats", |server, info| _ = server.command_stats.write_errors(&mut info.0)),
@@ -94,6 +96,17 @@ impl Info {
         self.add(name, u8::from(is_set));
     }
 
+    /// Adds fields about things that only Redis has, such as forks. Monitors fail without some of them.
+    fn add_zeros(&mut self, names: &[&str]) {
+        for name in names {
+            self.add(name, 0_u64);
+        }
+    }
+
+    fn add_percentage(&mut self, name: &str, part: u64, whole: u64) {
+        self.add(name, format!("{:.2}%", 100.0 * part as f64 / whole.max(1) as f64));
+    }
+
     /// Adds an amount of memory in bytes, and in the largest unit that it fills.
     fn add_size(&mut self, name: &str, bytes: u64) {
         let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
@@ -109,6 +122,8 @@ impl Info {
 fn server(server: &Server, info: &mut Info) {
     let file = server.global.config.file.as_ref();
     info.add("redis_version", REDIS);
+    info.add("redis_git_sha1", "00000000");
+    info.add_zeros(&["redis_git_dirty", "redis_build_id", "io_threads_active"]);
     info.add("quipu_version", env!("CARGO_PKG_VERSION"));
     info.add("redis_mode", mode(server));
     info.add("os", std::env::consts::OS);
@@ -121,6 +136,10 @@ fn server(server: &Server, info: &mut Info) {
     info.add("server_time_usec", 1000 * server.now());
     info.add("uptime_in_seconds", steady() / 1000);
     info.add("uptime_in_days", steady() / 86_400_000);
+    // The periodic work of a shard runs ten times a second.
+    info.add("hz", 10_u64);
+    info.add("configured_hz", 10_u64);
+    info.add("lru_clock", server.now() / 1000 % (1 << 24));
 }
 
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
@@ -128,6 +147,13 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     info.add("maxclients", global.config.max_clients);
     info.add("blocked_clients", shards.sum(|shard| shard.requests.blocked_clients() as u64));
     info.add("clients_waiting_at_home", shards.sum(|shard| shard.site.waiting_clients() as u64));
+    let buffers = || global.clients.iter().map(|client| &client.buffers);
+    info.add(
+        "client_recent_max_input_buffer",
+        buffers().map(|all| all.get(Buffer::Input)).max().unwrap_or(0),
+    );
+    info.add("client_recent_max_output_buffer", buffers().map(Buffers::output).max().unwrap_or(0));
+    info.add_zeros(&["cluster_connections"]);
     info.add("tracking_clients", global.tracking.len());
     info.add("pubsub_clients", global.clients.iter().filter(|client| client.is_subscriber()).count());
 }
@@ -139,11 +165,13 @@ fn memory(server: &Server, info: &mut Info) {
     info.add_size("used_memory", memory.used);
     info.add_size("used_memory_rss", memory.resident);
     info.add_size("used_memory_peak", memory.peak);
+    info.add_percentage("used_memory_peak_perc", memory.used, memory.peak);
     info.add_size("total_system_memory", system_memory());
     info.add_size("maxmemory", server.global.config.max_memory);
     info.add("used_memory_startup", memory.startup);
     info.add("used_memory_overhead", memory.overhead());
     info.add("used_memory_dataset", memory.dataset());
+    info.add_percentage("used_memory_dataset_perc", memory.dataset(), memory.used - memory.startup);
     info.add("allocator_allocated", memory.allocated);
     info.add("mem_clients_normal", memory.clients);
     info.add("mem_not_counted_for_evict", server.global.clients.budget().total());
@@ -152,7 +180,13 @@ fn memory(server: &Server, info: &mut Info) {
     info.add("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated));
     info.add_flag("lazyfree_pending_objects", shard.is_freeing());
     info.add("number_of_cached_scripts", scripts);
-    info.add("used_memory_scripts", script_memory);
+    info.add_size("used_memory_scripts", script_memory as u64);
+    let (libraries, functions) = shard.site.store.libraries().counts();
+    info.add("number_of_libraries", libraries);
+    info.add("number_of_functions", functions);
+    // Scripts leave no memory in the interpreter.
+    info.add_size("used_memory_lua", 0);
+    info.add_zeros(&["mem_replication_backlog", "active_defrag_running"]);
     info.add("maxmemory_policy", shard.site.store.eviction.policy().0);
     info.add("mem_fragmentation_ratio", format!("{:.2}", memory.fragmentation()));
 }
@@ -178,6 +212,11 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add("aof_last_write_status", status(problem.is_some()));
     info.add("aof_last_bgrewrite_status", status(snapshots.completed < snapshots.ended));
     info.add("rdb_last_bgsave_status", status(saves.problem().is_some()));
+    info.add_zeros(&["async_loading", "aof_rewrite_scheduled", "rdb_last_cow_size", "aof_last_cow_size"]);
+    // -1 stands for an unknown duration.
+    for name in ["rdb_last_bgsave", "rdb_current_bgsave", "aof_last_rewrite", "aof_current_rewrite"] {
+        info.add(&format!("{name}_time_sec"), -1_i64);
+    }
     info.add("log_problem", problem.unwrap_or_default());
 }
 
@@ -194,6 +233,7 @@ fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info)
     info.add("instantaneous_output_kbps", output / 1024);
     info.add("rejected_connections", clients.rejected);
     info.add("expired_keys", super::lookups(shards, |it| it.expired));
+    info.add("expired_subkeys", super::lookups(shards, |it| it.expired_fields));
     info.add("evicted_keys", super::lookups(shards, |it| it.evicted));
     info.add("evicted_clients", clients.evicted);
     info.add("client_output_buffer_limit_disconnections", clients.over_output_limit);
@@ -206,6 +246,9 @@ fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info)
     info.add("total_races", RaceKind::ALL.into_iter().map(|kind| races::total(shards, kind)).sum::<u64>());
     info.add("races_unchecked_changes", races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
+    info.add_zeros(&["sync_full", "sync_partial_ok", "sync_partial_err", "slave_expires_tracked_keys"]);
+    info.add_zeros(&["latest_fork_usec", "total_forks", "migrate_cached_sockets"]);
+    info.add_zeros(&["active_defrag_hits", "active_defrag_misses"]);
 }
 
 fn replication(server: &Server, info: &mut Info) {
@@ -231,6 +274,14 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("site", site.name());
     info.add("format", site.store.format());
     info.add("master_repl_offset", wal.end());
+    info.add("master_failover_state", "no-failover");
+    info.add("second_repl_offset", -1_i64);
+    info.add_zeros(&[
+        "repl_backlog_active",
+        "repl_backlog_size",
+        "repl_backlog_first_byte_offset",
+        "repl_backlog_histlen",
+    ]);
     info.add("format_kept_for", site.outdated().iter().map(NodeName::as_str).collect::<Vec<_>>().join(","));
     for (index, (site, status)) in super::home_statuses(shards).into_iter().enumerate() {
         info.add(&format!("home{index}"), format!("site={site},status={status}"));
@@ -309,6 +360,7 @@ fn cpu(_: &Server, info: &mut Info) {
         info.add(&format!("used_cpu_sys{suffix}"), format!("{system:.2}"));
         info.add(&format!("used_cpu_user{suffix}"), format!("{user:.2}"));
     }
+    info.add_zeros(&["used_cpu_sys_children", "used_cpu_user_children"]);
 }
 
 /// Writes whether the keys are sharded, which is what Redis calls a cluster.
@@ -324,7 +376,11 @@ fn keyspace(server: &Server, info: &mut Info) {
         let counts = server.shards.iter().map(|shard| shard.site.store.keys_in(database));
         let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| (keys + more.0, expires + more.1));
         if keys > 0 {
-            info.add(&format!("db{database}"), format!("keys={keys},expires={expires},avg_ttl=0"));
+            let hashes = server.shards.sum(|shard| shard.site.store.hashes_with_expiries_in(database) as u64);
+            info.add(
+                &format!("db{database}"),
+                format!("keys={keys},expires={expires},avg_ttl=0,subexpiry={hashes}"),
+            );
         }
     }
 }

@@ -108,12 +108,12 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
         ("REPL_SLAVE", 2.0),
         ("REPL_REPLICA", 2.0),
         ("REPL_ALL", REPL_ALL.into()),
-        ("REDIS_VERSION_NUM", 458_752.0),
+        ("REDIS_VERSION_NUM", 459_776.0),
     ];
     for (name, number) in numbers {
         redis.set(maker.text(name.as_bytes()), Value::Number(number));
     }
-    redis.set(maker.text(b"REDIS_VERSION"), maker.text(b"7.0.0"));
+    redis.set(maker.text(b"REDIS_VERSION"), maker.text(b"7.4.0"));
     let meta = maker.table(0, 1);
     meta.set(maker.text(b"__index"), Value::Native(&UNKNOWN_GLOBAL));
     globals.set_meta(Some(meta.clone()));

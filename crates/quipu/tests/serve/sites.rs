@@ -81,6 +81,19 @@ fn only_one_site_wins_a_compare_and_set() {
 }
 
 #[test]
+fn fields_expire_at_all_sites_and_after_a_restart() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    let mut client = paris.client();
+    client.until("HSETEX h PXAT 4000000000000 FIELDS 2 goes 1 stays 2", |reply| reply == ":1");
+    client.expect(&[("HPEXPIRE h 200 FIELDS 1 goes", "*[:1]"), ("WAIT 1 30000", ":1")]);
+    tokyo.kill();
+    tokyo.restart();
+    tokyo.client().until("HPEXPIRETIME h FIELDS 2 goes stays", |reply| reply == "*[:-2 :4000000000000]");
+    client.until("INFO", |info| info.contains("expired_subkeys:1") && info.contains("subexpiry=1"));
+}
+
+#[test]
 fn a_client_that_travels_reads_what_it_wrote() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
