@@ -12,7 +12,7 @@ use quipu_server::ServerUrl;
 use super::connection::{Access, Unechoed};
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, present, say};
-pub use home::HomeCommand;
+pub(crate) use home::HomeCommand;
 
 /// Longest time in which a server must receive a range, and the interval between two looks.
 const PATIENCE: Duration = Duration::from_mins(10);
