@@ -1,7 +1,7 @@
 //! The subscriptions of one client.
 //!
 //! A change counts for `PUBLISH` and `PUBSUB` at once. For a strong channel with another home, its reply is
-//! [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline of them takes
+//! [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline takes
 //! one round trip. All other commands wait, because their replies must not overtake.
 
 use std::collections::BTreeSet;

@@ -63,7 +63,7 @@ impl SendQueues {
         self.unstamped.push(message);
     }
 
-    /// Lets the unstamped messages be sent, after their stamp. They need none if the previous one covers them.
+    /// Lets the unstamped messages be sent, after their stamp. They need none if the last one covers them.
     pub(crate) fn stamp(&mut self, stamp: Option<Vec<u8>>) {
         let messages = std::mem::take(&mut self.unstamped);
         self.by_class[Class::PubSub as usize].memory -= messages.iter().map(memory_of).sum::<usize>();
