@@ -23,8 +23,11 @@ const JOBS: usize = 40;
 /// Longest time of one script, in seconds.
 const PATIENCE: u32 = 600;
 
-/// The number of killed sites. Each has a worker that cannot acknowledge its current job, which may then run twice.
+/// The number of killed sites.
 const KILLS: usize = 2;
+
+/// The most jobs that run twice. The partition and each kill can keep both workers from acknowledging their current job.
+const AGAIN: usize = 2 * (1 + KILLS);
 
 /// Queues that remove a job with `BRPOP`. They lose it if the reply never arrives, which can happen once for each killed site.
 const POPPING: [&str; 2] = ["celery", "sidekiq"];
@@ -44,7 +47,7 @@ pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
         match count {
             Ok(Count { all, missing, again }) => {
                 let may_lose = if POPPING.contains(&package.as_str()) { KILLS } else { 0 };
-                is_good &= missing.len() <= may_lose && again.len() <= KILLS;
+                is_good &= missing.len() <= may_lose && again.len() <= AGAIN;
                 let _ = writeln!(table, "| {package} | {all} | {} | {} |", missing.len(), again.len());
                 if missing.len() + again.len() > 0 {
                     let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {again:?}");
