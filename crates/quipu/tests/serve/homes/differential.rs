@@ -98,7 +98,7 @@ fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
             3 => lines.extend([format!("SCRIPT LOAD {SCRIPT}"), format!("EVALSHA {HASH} 1 q")]),
             4 => lines.extend(["CLIENT REPLY SKIP".to_owned(), command(rng)]),
             5 if rng.bool() => {
-                lines.extend(["CLIENT REPLY OFF".to_owned(), command(rng), "CLIENT REPLY ON".to_owned()])
+                lines.extend(["CLIENT REPLY OFF".to_owned(), command(rng), "CLIENT REPLY ON".to_owned()]);
             }
             // Two such values fill a request.
             5 => lines.push(format!("SET large {} NX GET", "v".repeat(40_000))),
