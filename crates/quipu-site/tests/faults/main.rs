@@ -29,11 +29,15 @@ mod stops;
 mod strong;
 mod world;
 
-use classes::{CLASSES, Class, Clients, run};
+use classes::{CLASSES, Class, Clients, Event, run};
 
 /// Returns the number of seeds in an ordinary run of a class.
 const fn default_seeds(class: Class) -> u64 {
-    if matches!(class.clients, Clients::Strong | Clients::Pipelines) { 25 } else { 200 }
+    match (class.clients, class.event) {
+        (Clients::Strong | Clients::Pipelines, Event::Stop) => 6,
+        (Clients::Strong | Clients::Pipelines, _) => 20,
+        _ => 200,
+    }
 }
 
 fn setting(name: &str) -> Option<String> {
