@@ -6,7 +6,6 @@
 
 import redis
 from redis.cache import CacheConfig
-from redis.connection import CacheProxyConnection
 
 from races import check, race_cache, race_lock, settle, together
 from sites import OTHER, OTHER_PORT, PORT, URL, until
@@ -38,8 +37,6 @@ messages.get_message(timeout=1)
 until(lambda: one.publish("news", "hello"))
 until(lambda: (messages.get_message(timeout=1) or {}).get("data") == "hello")
 
-# It asks for Redis 7.4 otherwise.
-CacheProxyConnection.MIN_ALLOWED_VERSION = "7.0.0"
 cached = redis.Redis(port=OTHER_PORT, protocol=3, cache_config=CacheConfig(), decode_responses=True)
 assert cached.get("foo") == "bar"
 redis.Redis(port=PORT).set("foo", "new")
