@@ -29,9 +29,9 @@ impl World {
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         if reply == Reply::Integer(1) || reply == Reply::Array(vec![Reply::Integer(1)]) {
-            changes
-                .into_iter()
-                .for_each(|change| self.note(site, format!("xh{field}"), change, seen.clone()));
+            for change in changes {
+                self.note(site, format!("xh{field}"), change, seen.clone());
+            }
         }
     }
 

@@ -220,10 +220,8 @@ impl Object {
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
-            Change::FieldExpiry { key, field, .. } => {
-                self.change_scalar_dyn(&Target::field(key, field), env, &|scalar| {
-                    scalar.apply(change, author, env.history, mark);
-                });
+            Change::FieldExpiry { key, field, expiry } => {
+                self.change_scalar_dyn(&Target::field(key, field), env, &|it| expiry.add_to(it, author));
             }
             Change::DropOwn { .. } => {
                 self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));

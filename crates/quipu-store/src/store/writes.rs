@@ -300,9 +300,9 @@ impl Store {
         let expiry = if expiry == NEVER { NEVER } else { self.replay.held(expiry) };
         let stays = expiry > self.now;
         if stays {
-            self.set_field_expiry(key, field, expiry, false)
+            self.set_field_expiry(key, field, expiry, false);
         } else {
-            self.clear_field(key, field)
+            self.clear_field(key, field);
         }
         stays
     }

@@ -32,7 +32,7 @@ impl FieldExpiry {
     }
 
     /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
-    pub(super) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
+    pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
         let is_replaced = |old: Self| old.is_retained || !self.is_retained;
         field.take_all(|write| is_seen(author, write.dot) && decode(write).is_some_and(is_replaced));
         let bytes = postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");

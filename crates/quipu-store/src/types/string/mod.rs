@@ -456,7 +456,6 @@ impl Scalar {
             }
             Change::Write { time, value, seen, .. } => self.write(author, *time, value, &own(seen)),
             Change::Clear { seen, .. } => self.clear(author, &own(seen)),
-            Change::FieldExpiry { expiry, .. } => expiry.add_to(self, author),
             _ => {}
         }
     }
