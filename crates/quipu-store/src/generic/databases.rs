@@ -5,6 +5,7 @@ use crate::database::{DATABASES, Database, RESERVED, key_at};
 use crate::keyspace::{NEVER, Object};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
+use crate::types::Fields;
 
 const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range");
 pub(crate) const SAME: ErrorReply = ErrorReply::new("ERR source and destination objects are the same");
@@ -56,6 +57,8 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
     let keys = cells.from(0).filter_map(|cell| store.keys.at(cell)).filter(|(name, content)| {
         // A value that this site lacks would appear later.
         let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
+        // So would an expired field whose TTL another site extends.
+        let has_value = has_value || content.part().is_some_and(Fields::has_expiries);
         // A `PERSIST` without a value would prolong values that arrive later.
         let is_kept = |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
         let is_there = has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);

@@ -116,6 +116,28 @@ fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
 }
 
 #[test]
+fn a_field_stays_until_all_members_have_passed_its_expiry() {
+    let mut sites = known("HSETEX h EX 60 FIELDS 1 f 1");
+    let version = sites.stores[0].version();
+    sites.stores[0].set_time(BEGIN + 100_000);
+    sites.stores[0].expire(0, BEGIN + 30_000, &version, 100);
+    sites.call(1, "HPERSIST h FIELDS 1 f");
+    sites.heal();
+    assert_eq!(answers(&mut sites, "HGET h f"), ["1", "1"]);
+}
+
+#[test]
+fn a_flush_of_each_key_removes_expired_fields() {
+    let mut sites = known("HSETEX h EX 60 FIELDS 1 f 1");
+    sites.stores[0].recent.allow_flush(false);
+    sites.stores[0].set_time(BEGIN + 100_000);
+    sites.call(0, "FLUSHALL");
+    sites.call(1, "HPERSIST h FIELDS 1 f");
+    sites.heal();
+    assert_eq!(answers(&mut sites, "EXISTS h"), ["0", "0"]);
+}
+
+#[test]
 fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
     let mut sites = known("HSETEX h EX 60 FIELDS 1 old 1");
     pass(&mut sites, 30);
