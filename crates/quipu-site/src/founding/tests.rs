@@ -159,7 +159,7 @@ impl World {
             if dial.arrives > self.now {
                 self.dials.push(dial);
             } else if self.random.u8(..4) > 0 {
-                self.deliver(dial, delay);
+                self.deliver(&dial, delay);
             }
         }
         for from in 0..3 {
@@ -167,14 +167,14 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, dial: Dial, delay: u64) -> Option<()> {
+    fn deliver(&mut self, dial: &Dial, delay: u64) -> Option<()> {
         let later = self.now + self.random.u64(..=delay);
         let Some(answer) = &dial.answer else {
             let (process, cluster) = (self.processes[dial.to].as_ref()?, self.volumes[dial.to]);
             let founding =
                 if cluster == 0 && process.snapshot.is_none() { process.founding.offer() } else { 0 };
             let answer = Hello { incarnation: process.incarnation, cluster, founding, ..self.blank.clone() };
-            self.dials.push(Dial { arrives: later, answer: Some(answer), ..dial });
+            self.dials.push(Dial { arrives: later, answer: Some(answer), ..*dial });
             return None;
         };
         let process =
