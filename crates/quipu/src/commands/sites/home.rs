@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::{Preset, prefix_of, presets};
+use quipu_server::{Mode, Preset, prefix_of, presets};
 use serde_json::json;
 
 use crate::commands::connection::Access;
@@ -70,7 +70,11 @@ impl HomeCommand {
             let keys = if name.is_empty() { "all other keys".to_owned() } else { format!("{name}*") };
             if let Some(site) = &self.site {
                 self.move_home(if name.is_empty() { "*" } else { &name }, site)?;
-                changes.push(if name.is_empty() {
+                changes.push(if site.eq_ignore_ascii_case("none") {
+                    format!("{keys}: no home, so every site decides alone")
+                } else if site.eq_ignore_ascii_case("remove") && !name.is_empty() {
+                    format!("the home of {keys} is removed")
+                } else if name.is_empty() {
                     format!("{site} is the home")
                 } else {
                     format!("{site} is the home of {keys}")
@@ -104,6 +108,14 @@ impl HomeCommand {
         let text = error.to_string();
         let is_silent =
             text.starts_with("TIMEOUT") || text.contains("cannot be reached") && text.starts_with("LOADING");
+        if text.contains("no site with this name") {
+            let cure = if site.parse::<Mode>().is_ok() {
+                format!("did you mean --mode {site}?")
+            } else {
+                "see `quipu members`".to_owned()
+            };
+            return Err(Exit::usage(format!("there is no site `{site}`; {cure}")));
+        }
         if !is_silent {
             return Err(Exit::usage(self.access.problem(&error).replace("add FORCE", "add --force")));
         }
