@@ -4,7 +4,7 @@
 //! - `users.rs`: users and their permissions. `replicated.rs`: the users and functions of all ranges.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
-//! `shard`, `tasks`.
+//! `shard`, `slots`, `tasks`.
 
 pub(crate) mod handle;
 mod replicated;

@@ -7,8 +7,8 @@
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //!
-//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `pubsub`,
-//! `registry`, `storage`.
+//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`,
+//! `pubsub`, `registry`, `storage`.
 
 mod backlog;
 mod commit;
