@@ -10,6 +10,13 @@ use serde_bytes::ByteBuf;
 use super::ReplyTo;
 use super::scripts::LinkScripts;
 use crate::protocol::Task;
+use crate::replication::MAX_SILENCE;
+
+/// The time without a heartbeat after which a site may have given up its requests, in milliseconds.
+const STALL: u64 = MAX_SILENCE * 3 / 4;
+
+/// The time for which requests then wait for the cancellations behind them, in milliseconds.
+const PAUSE_AFTER_STALL: u64 = 500;
 
 /// The requests and results of one site.
 #[derive(Default)]
@@ -24,6 +31,9 @@ pub(super) struct Inbox {
     bytes: usize,
     /// The keys of the requests that belonged to another home, by serial number, until they have a result.
     skipped: BTreeMap<u64, ByteBuf>,
+    /// The time of the latest heartbeat on the present link, and the time before which no request runs.
+    heard: Option<u64>,
+    paused_until: u64,
     /// The scripts that have arrived over the present link.
     pub(super) scripts: LinkScripts,
     /// The size of the results that are not in the WAL yet.
@@ -65,8 +75,23 @@ impl Inbox {
         }
     }
 
-    /// Takes the oldest request, if the store has its version.
-    pub(super) fn pop(&mut self, store: &Store) -> Option<ReceivedRequest> {
+    pub(super) fn note_heartbeat(&mut self, now: u64) {
+        if self.heard.replace(now).is_some_and(|earlier| now.saturating_sub(earlier) >= STALL) {
+            self.paused_until = now + PAUSE_AFTER_STALL;
+        }
+    }
+
+    /// Forgets what belongs to a link that has ended.
+    pub(super) fn unlink(&mut self) {
+        self.scripts = LinkScripts::default();
+        self.heard = None;
+    }
+
+    /// Takes the oldest request, if the store has its version, and no cancellation is expected.
+    pub(super) fn pop(&mut self, store: &Store, now: u64) -> Option<ReceivedRequest> {
+        if now < self.paused_until {
+            return None;
+        }
         let can_run =
             |serial: &mut u64| self.requests.get(serial).is_some_and(|next| store.knows(&next.version));
         let serial = self.order.pop_front_if(can_run)?;

@@ -52,7 +52,7 @@ use orphans::Orphans;
 use readiness::Readiness;
 use requests::Requests;
 use routing::{home_of, is_elsewhere};
-use scripts::LinkScripts;
+
 use watch::{Positions, versioned_keys};
 
 /// The first format whose releases send the key of a cancelled task.
@@ -169,7 +169,7 @@ impl Homes {
     /// Forgets what a site has asked over a link that has ended. It asks again, and so does this one.
     pub(crate) fn unlink(&mut self, name: NodeName, store: &mut Store) {
         self.forget_received(name, store);
-        self.inboxes.entry(name).and_modify(|inbox| inbox.scripts = LinkScripts::default());
+        self.inboxes.entry(name).and_modify(Inbox::unlink);
         self.requests.unlink(name);
         self.readiness.unlink(name, store);
     }
@@ -236,6 +236,10 @@ impl Homes {
                 });
             }
         }
+    }
+
+    pub(crate) fn note_heartbeat(&mut self, name: NodeName, now: Now) {
+        self.inboxes.entry(name).or_default().note_heartbeat(now.steady);
     }
 
     /// Receives a script that a peer's requests call by its hash, or its removal.
@@ -358,7 +362,8 @@ impl Homes {
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides(cx)
                 && !self.is_congested(name, peers)
-                && let Some(request) = self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store))
+                && let Some(request) =
+                    self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store, cx.now.steady))
             {
                 self.serve_request(request, peers, cx);
                 // The request can have added elements.

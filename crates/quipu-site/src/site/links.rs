@@ -227,6 +227,7 @@ impl Site {
             let trust = Trust::Unconfirmed;
             self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
         }
+        self.homes.note_heartbeat(name, io.now);
         self.homes.readiness.note_heartbeat(name, &heartbeat, &self.store);
         self.peers.receive_heartbeat(name, heartbeat, &mut io.cx(&mut self.store, &mut self.replica));
     }

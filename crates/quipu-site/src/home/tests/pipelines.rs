@@ -64,6 +64,7 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
         pair.receive(PARIS, &messages);
         pair.deliver(PARIS);
     }
+    pair.pass(600);
     assert_eq!(numbers.map(|number| pair.answer(TOKYO, number).unwrap()), ["1", "2", "3", "4"]);
 }
 
@@ -105,4 +106,24 @@ fn a_home_of_the_previous_release_gets_the_text_of_a_script() {
         assert_eq!(pair.forward(call.clone()), "7");
         assert!(pair.traffic - before > 30_000);
     }
+}
+
+#[test]
+fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
+    let mut pair = Pair::new();
+    let number = pair.ask(pipeline(&["LPOP none", "SET k old"]));
+    let mut stalled = Vec::new();
+    for _ in 0..30 {
+        stalled.extend(pair.send(TOKYO));
+        pair.now.steady += 100;
+        pair.now.wall += 100;
+        pair.step(TOKYO, Input::Tick);
+        pair.step(PARIS, Input::Tick);
+    }
+    assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("Unknown"));
+    pair.call(TOKYO, "SET k new");
+    pair.receive(PARIS, &stalled);
+    pair.pass(1000);
+    assert_eq!([PARIS, TOKYO].map(|at| pair.call(at, "GET k")), ["new", "new"]);
+    assert_eq!(pair.forward(task("INCR n")), "1");
 }
