@@ -16,11 +16,20 @@ static ALONE: Mutex<()> = Mutex::new(());
 /// Enough for the memory that keys share. They fill the cells that the store reserves at once.
 const KEYS: usize = 16_000;
 
-/// Returns the memory for each key that a command makes. Each key is the second argument, and has 8 bytes.
-fn size_of_key(commands: &[&str]) -> usize {
+/// Returns a store that has already allocated the race detector's cache, whose size is fixed.
+fn empty_store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
     store.recent.limit(0);
+    for command in [b"SADD", b"SREM"] {
+        execute(&mut store, Database::STORED, &[command, b"s", b"m"], &mut Replies::default());
+    }
+    store
+}
+
+/// Returns the memory for each key that a command makes. Each key is the second argument, and has 8 bytes.
+fn size_of_key(commands: &[&str]) -> usize {
+    let mut store = empty_store();
     let before = ALLOCATOR.allocated();
     for number in 0..KEYS {
         if number % 100 == 0 {
@@ -71,9 +80,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
 /// follows the command, and `other` is executed after each.
 fn size_of_element(command: &str, other: &str) -> f64 {
     const ELEMENTS: usize = 30_000;
-    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
-    store.write_format(FORMAT);
-    store.recent.limit(0);
+    let mut store = empty_store();
     let before = ALLOCATOR.allocated();
     for number in 0..ELEMENTS {
         store.set_time(1_700_000_000_000 + number as u64 / 3);
@@ -110,9 +117,7 @@ fn an_entry_of_a_long_stream_takes_few_bytes_beside_its_content() {
 
 /// Returns the memory for each member of a sorted set. Names have 10 bytes. Scores grow, or are random.
 fn size_of_member(members: usize, grows: bool) -> usize {
-    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
-    store.write_format(FORMAT);
-    store.recent.limit(0);
+    let mut store = empty_store();
     let mut rng = fastrand::Rng::with_seed(5);
     let before = ALLOCATOR.allocated();
     for number in 0..members {
