@@ -24,6 +24,9 @@ pub use tally::{Race, RaceKind, RaceTally};
 /// Maximum number of claims for the members of one command, so that a large one does not displace all others.
 const MAX_MEMBERS: usize = 64;
 
+/// Maximum number of changes between a count and an addition that depends on it, as in a rate limiter.
+const MAX_CHANGES_AFTER_COUNT: u64 = 8;
+
 /// The detector of races.
 pub struct Races {
     /// The races that were found.
@@ -95,10 +98,11 @@ pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
 }
 
 /// Notes that the reply is the number of a key's members. It is a claim if the client has changed that
-/// number.
+/// number, or adds a member next.
 pub(crate) fn note_counted(store: &mut Store, key: &[u8]) {
-    let Some((key, _)) = begin(store, key) else { return };
+    let Some((key, latest)) = begin(store, key) else { return };
     let Races { claims, client, .. } = &mut store.races;
+    claims.insert(key, Claim::Checked(*client), latest + 1);
     for direction in [Direction::Added, Direction::Removed] {
         if let Some(number) = claims.take(key, Claim::Resized(direction, *client), 0) {
             claims.insert(key, Claim::Counted(direction), number);
@@ -122,6 +126,11 @@ fn note_members(store: &mut Store, key: &[u8], direction: Direction, members: im
         claims.insert(key, claims.of_member(direction, member), number);
     }
     claims.insert(key, Claim::Resized(direction, *client), number);
+    if direction == Direction::Added
+        && claims.take(key, Claim::Checked(*client), number.saturating_sub(MAX_CHANGES_AFTER_COUNT)).is_some()
+    {
+        claims.insert(key, Claim::Counted(direction), number);
+    }
 }
 
 /// Returns the hash of a key and the number of the latest change, or `None` if there is no other site.

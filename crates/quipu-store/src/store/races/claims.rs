@@ -35,7 +35,9 @@ pub(super) enum Claim {
     Pushed,
     /// A client has changed the number of members. This becomes [`Claim::Counted`] if it counts them.
     Resized(Direction, u64),
-    /// The reply was the number of members after a write of the same client.
+    /// A client has counted the members. This becomes [`Claim::Counted`] if it adds one right afterwards.
+    Checked(u64),
+    /// The reply was the number of members, next to a write of the same client.
     Counted(Direction),
 }
 
@@ -104,6 +106,7 @@ impl Claims {
             Claim::Deleted => (8, 0),
             Claim::Swapped => (9, 0),
             Claim::Pushed => (10, 0),
+            Claim::Checked(client) => (11, client),
         };
         // Fibonacci hashing: the high bits of the product depend on all bits of the claim.
         let hash = (key.rotate_left(32) ^ (detail << 4 | tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -31,6 +31,7 @@ const RACES: &[(&str, &str, &str, RaceKind)] = &[
     ("", "ZADD k 1 a; ZCOUNT k -inf +inf", "ZADD k 2 b; ZCARD k", Count),
     ("", "RPUSH k a; EXPIRE k 100; LLEN k", "RPUSH k b; LLEN k", Count),
     ("", "SADD k a; SCARD k", "SADD k b; SCARD k", Count),
+    ("", "ZCARD k; ZADD k 1 a", "ZCARD k; ZADD k 2 b", Count),
     ("", "HSET k a 1; HLEN k", "HSET k b 1; HLEN k", Count),
     ("SADD k a b", "SREM k a; SCARD k", "SREM k b; SCARD k", Count),
 ];
@@ -43,7 +44,7 @@ const NO_RACES: &[(&str, &str, &str)] = &[
     ("SADD k a", "SREM k a; SADD k a", "SADD k a"),
     ("SADD k a", "DEL k; SADD k a", "SADD k a"),
     ("SADD k a b", "SREM k a", "SREM k b"),
-    ("", "SCARD k; SADD k a", "SADD k b"),
+    ("SADD k a b", "SCARD k; SREM k a", "SREM k b"),
     ("ZADD k 1 b", "ZADD k 1 a; ZCARD k", "ZADD k 2 b"),
     ("ZADD k 0 a", "ZADD k GT 1 a", "ZADD k GT 2 a"),
     ("ZADD k 0 a", "ZREMRANGEBYSCORE k 0 1", "ZREMRANGEBYSCORE k 0 1"),
