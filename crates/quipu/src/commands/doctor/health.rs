@@ -78,10 +78,10 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
     }
     let finding = |(member, (sites, lag)): (&str, (BTreeSet<&str>, u64))| {
         let summary = format!("{member} has no link to {}", Vec::from_iter(sites).join(", "));
+        let so_far = if lag > 0 { format!(" (up to {} so far)", size(lag)) } else { String::new() };
         let detail = format!(
-            "It lacks up to {} of their writes, which they keep until it returns. Their logs have the \
-             reason. If it will not return, remove it with `quipu forget`.",
-            size(lag)
+            "They keep their writes for it until it returns{so_far}. Their logs have the reason. If it will \
+             not return, remove it with `quipu forget`."
         );
         Finding::new(Warning, "link", summary, &detail)
     };

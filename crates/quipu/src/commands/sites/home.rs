@@ -67,6 +67,9 @@ impl HomeCommand {
         let mut changes = Vec::new();
         for prefix in if self.prefix.is_empty() { &all[..] } else { &self.prefix } {
             let name = String::from_utf8_lossy(prefix_of(prefix.as_bytes()));
+            if name.contains(',') {
+                complain(format!("`{name}` is one prefix: repeat --prefix for several"));
+            }
             let keys = if name.is_empty() { "all other keys".to_owned() } else { format!("{name}*") };
             if let Some(site) = &self.site {
                 self.move_home(if name.is_empty() { "*" } else { &name }, site)?;
