@@ -32,6 +32,8 @@ pub(crate) struct HomeHealth {
     logged: Vec<String>,
     /// True once the modes were compared with those of a new cluster.
     has_checked_modes: bool,
+    /// The mode of each prefix, or `None` while the site is loading.
+    modes: Option<BTreeMap<Vec<u8>, Mode>>,
     mark: BehindMark,
 }
 
@@ -49,6 +51,10 @@ enum BehindMark {
 }
 
 impl HomeHealth {
+    pub(super) fn new(site: &Site) -> Self {
+        Self { modes: modes_of(site), ..Self::default() }
+    }
+
     /// Returns each home with its status, and true if that is a problem.
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&str, &'static str, bool)> {
         self.homes.iter().map(|(site, (status, problem))| (site.as_str(), *status, problem.is_some()))
@@ -85,6 +91,7 @@ impl HomeHealth {
         {
             logger.warn(advice);
         }
+        self.log_modes(site, logger);
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
         self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(steady));
         let is_due = self.since.is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
@@ -96,6 +103,18 @@ impl HomeHealth {
                 logger.notice("all homes are available");
             }
             self.logged = problems;
+        }
+    }
+
+    /// Logs the changes of modes. The flags of any starting site can cause them.
+    fn log_modes(&mut self, site: &Site, logger: &Logger) {
+        let earlier = std::mem::replace(&mut self.modes, modes_of(site));
+        let (Some(old), Some(new)) = (&earlier, &self.modes) else { return };
+        for prefix in new.keys().chain(old.keys().filter(|prefix| !new.contains_key(*prefix))) {
+            let mode = site.store.homes.mode_of(prefix);
+            if old.get(prefix) != new.get(prefix) {
+                logger.notice(format!("the consistency of {}* is now {mode}", prefix.escape_ascii()));
+            }
         }
     }
 
@@ -153,4 +172,9 @@ fn missing_presets(store: &Store) -> Option<String> {
     packages.dedup();
     (!packages.is_empty()).then(|| format!(
 "some packages go wrong without an error if they run at several sites, and this cluster lacks their modes: run `quipu home --for {}`", packages.join(",")))
+}
+
+fn modes_of(site: &Site) -> Option<BTreeMap<Vec<u8>, Mode>> {
+    let modes = site.store.homes.modes().map(|(prefix, mode)| (prefix.to_vec(), mode));
+    (!site.is_loading()).then(|| ordered::collect(modes))
 }

@@ -102,6 +102,7 @@ impl Shard {
     ) -> (Self, NetworkEffects) {
         let (dials, dial_receiver) = unbounded_channel();
         let (engine_requests, request_receiver) = unbounded_channel();
+        let home_health = HomeHealth::new(&site);
         let shard = Self {
             site,
             wal,
@@ -110,7 +111,7 @@ impl Shard {
             requests: WaitingClients::default(),
             backlog: Backpressure::default(),
             saves: Saves::new(),
-            home_health: HomeHealth::default(),
+            home_health,
             range,
             directory,
             _lock: lock,

@@ -66,6 +66,7 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     assert_eq!(row(&paris, "celery-taskset-meta-"), "strong paris");
     assert_eq!(home(&paris, "--for BullMQ,django-cache").0, Some(0));
     assert_eq!(home(&paris, "--prefix cron_job:* --mode remove").0, Some(0));
+    paris.until_reported("the consistency of bull:* is now strong");
     paris.client().call("BGREWRITEAOF");
     paris.kill();
     paris.restart();
