@@ -4,7 +4,7 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, run_script_command};
+use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, parse_integer,
@@ -241,7 +241,7 @@ impl TaskCaller<'_> {
             }
             None if SCRIPT.is_called_by(args) => run_script_command(self.scope.store, &args[1..], out),
             None if SELECT.is_called_by(args) => self.select(args.get(1).copied().unwrap_or_default(), out),
-            None if PING.is_called_by(args) => out.status("PONG"),
+            None if is_stateless(args) => run_stateless(self, args, out),
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
         }

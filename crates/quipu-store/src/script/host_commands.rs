@@ -45,6 +45,20 @@ type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
 pub(super) static IN_SCRIPTS: [(Spec, ScriptHandler); 4] =
     [(PING, ping), (ECHO, |_, args, out| reply(out, args[0])), (SELECT, select), (TIME, time)];
 
+/// Returns true for a valid call of `PING`, `ECHO` or `TIME`. [`run_stateless`] answers it at any site.
+pub fn is_stateless(call: &[&[u8]]) -> bool {
+    call.len() <= 2
+        && [PING, ECHO, TIME].iter().any(|command| command.is_called_by(call) && command.takes(call.len()))
+}
+
+/// Executes a call that [is stateless](is_stateless).
+pub fn run_stateless(caller: &mut dyn Caller, call: &[&[u8]], out: &mut dyn Output) {
+    let handler = IN_SCRIPTS.iter().find(|(command, _)| command.is_called_by(call));
+    if let Some(Err(error)) = handler.map(|(_, answer)| answer(caller, &call[1..], out)) {
+        out.error(&error.to_string());
+    }
+}
+
 /// Executes `SCRIPT LOAD`, `SCRIPT EXISTS` or `SCRIPT FLUSH`. The arguments begin with the subcommand.
 pub fn run_script_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Output) {
     match args {

@@ -538,6 +538,11 @@ impl Store {
         }))
     }
 
+    /// Returns the length of the string under a stored name, or 0 if there is none.
+    pub fn string_length(&self, name: &[u8]) -> usize {
+        self.string(name).ok().flatten().map_or(0, |string| string.len())
+    }
+
     /// Returns a field of a hash. Fails if readers see another type.
     pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Visible<'_>>> {
         let visible = self.part::<Fields>(key)?.map(|fields| fields.visible(field, &self.history));

@@ -8,7 +8,7 @@
 //! - waits for their results otherwise.
 
 use quipu_site::{Place, SEVERAL, Task};
-use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, run_script_command};
+use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, is_stateless, run_script_command};
 use quipu_store::{
     CommandSpec, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag, play, split_replies,
 };
@@ -24,11 +24,14 @@ use crate::client::wait_for::{UNKNOWN, unreachable_home};
 use crate::server::Server;
 use crate::shard::Shard;
 
-/// The first format whose releases run `SELECT` and `SCRIPT` for other sites.
+/// The first format whose releases run `SELECT`, `SCRIPT`, `PING` and `TIME` for other sites.
 const SESSION_COMMANDS: u8 = 6;
 
 /// The number of forwarded commands after which the link gets its turn. The home then works in parallel.
 const TURN: usize = 128;
+
+/// Maximum size of the strings that a local read may fetch from the home, in bytes.
+const MAX_CARRIED_REPLY: usize = 64 << 10;
 
 /// The site at which a command runs, if it cannot simply run here.
 pub(super) enum Destination {
@@ -264,8 +267,19 @@ impl Session {
             command.is_portable()
                 && !command.waits(&args[1..])
                 && self.place(shard, command, args) == Place::Everywhere
+                && self.expected_strings(shard, command, args) <= MAX_CARRIED_REPLY
         };
         is_local && self.has_same_home(shard, self.forwarded.key()) && !self.is_tracking(server)
+    }
+
+    /// Returns the size of the strings with which `GET` or `MGET` would reply here. It estimates the home's reply.
+    fn expected_strings(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> usize {
+        let store = &shard.site.store;
+        let database =
+            matches!(command.name, "get" | "mget").then(|| store.database(self.database).ok()).flatten();
+        database.map_or(0, |database| {
+            args[1..].iter().map(|key| store.string_length(&database.name_of(key))).sum()
+        })
     }
 
     fn is_tracking(&self, server: &Server) -> bool {
@@ -326,6 +340,7 @@ impl Session {
             Script::remember(server.store_mut(range)?, args[1]);
         }
         self.forwarded.push(command, to_owned(args));
+        self.forwarded.count(self.expected_strings(server.shard(range)?, command, args));
         self.forwarded.reserve(Slot::Command { command, is_muted: self.is_muted() });
         self.forwarding.unsent += 1;
         if self.forwarding.unsent >= TURN {
@@ -377,6 +392,7 @@ impl Session {
         let has_several_ranges = server.shards.has_several();
         let shard = server.shard_mut(range)?.0;
         let mut steps = Vec::new();
+        let mut database = Some(self.database.to_string());
         for (command, args) in queue {
             let call = borrowed(&args);
             let is_load = SCRIPT.subcommand_name(command) == Some("load");
@@ -387,8 +403,12 @@ impl Session {
             if command.script == Some(ScriptSource::Text) {
                 Script::remember(&mut shard.site.store, call[1]);
             }
-            let is_for_both = SELECT.is_called_by(&call) || is_load && !is_old;
+            let is_select = SELECT.is_called_by(&call);
+            // Selecting the current database again changes nothing here.
+            database.take_if(|current| is_select && call[1] != current.as_bytes());
+            let is_for_both = is_select && database.is_none();
             let is_for_home = command.is_store()
+                || !is_old && (is_select || is_load || is_stateless(&call))
                 || changes_functions(command, has_several_ranges)
                 || command.publishes()
                 || self.place(shard, command, &call) != Place::Everywhere;

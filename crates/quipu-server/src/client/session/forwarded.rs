@@ -55,7 +55,7 @@ pub(super) struct SentBatch {
 #[derive(Default)]
 pub(super) struct Slots {
     pub(super) all: Vec<Slot>,
-    /// The size of the commands and of the deferred replies.
+    /// The size of the commands, of the deferred replies, and of the strings that are expected from the home.
     bytes: usize,
     weight: usize,
 }
@@ -222,7 +222,7 @@ impl Forwarded {
     }
 
     /// Adds to the size of the last batch.
-    fn count(&mut self, bytes: usize) {
+    pub(super) fn count(&mut self, bytes: usize) {
         if let Some(slots) = self.last() {
             slots.bytes += bytes;
             self.bytes += bytes;

@@ -67,7 +67,9 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
             ("MULTI", "+OK"),
             ("SETNX n 0", "+QUEUED"),
             ("GET m", "+QUEUED"),
-            ("EXEC", &format!("*[:0 {text}]")),
+            ("PING", "+QUEUED"),
+            ("SELECT 0", "+QUEUED"),
+            ("EXEC", &format!("*[:0 {text} +PONG +OK]")),
         ])
     };
     let commands: Vec<_> = (1..=100).flat_map(round).collect();
@@ -125,4 +127,23 @@ fn local_commands_behind_a_lost_home_still_run() {
     far.tokyo.client().until("LPOP l", |reply| reply == super::UNREACHABLE);
     let lost = ("LPOP l", super::UNREACHABLE);
     expect_pipeline(&far.tokyo, &owned(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]));
+}
+
+#[test]
+fn large_strings_are_read_locally_or_in_batches_of_their_own() {
+    let far = Far::start("--consistency big=strong");
+    let mut paris = far.paris.client();
+    paris.expect(&[
+        ("SETRANGE big 99999 x", ":100000"),
+        ("SETRANGE local 99999 x", ":100000"),
+        ("CONFIG SET client-output-buffer-limit 'normal 1mb 0 0'", "+OK"),
+    ]);
+    let mut tokyo = far.tokyo.client();
+    let sent = || far.paris.info("total_net_repl_output_bytes");
+    tokyo.expect(&[("LPOP none", NOTHING)]);
+    let before = sent();
+    let replies = tokyo.pipeline(&["LPOP none", "GET local", "LPOP none"].map(str::to_owned));
+    assert!(replies[1].ends_with("x\"") && sent() - before < 50_000);
+    let replies = tokyo.pipeline(&vec!["GET big".to_owned(); 15]);
+    assert!(replies.iter().all(|reply| reply.ends_with("x\"")));
 }
