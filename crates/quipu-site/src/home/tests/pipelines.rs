@@ -122,6 +122,7 @@ fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     }
     assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("Unknown"));
     pair.call(TOKYO, "SET k new");
+    pair.now.wall += 1;
     pair.receive(PARIS, &stalled);
     pair.pass(1000);
     assert_eq!([PARIS, TOKYO].map(|at| pair.call(at, "GET k")), ["new", "new"]);
