@@ -99,6 +99,9 @@ fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
     nats.stop();
     // Only the difference goes into the log, after a change that replaces the rest.
     assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
+    // Within one millisecond, the names of the sites would decide which write wins.
+    let time = sites[0].client().call("TIME");
+    sites[0].client().until("TIME", |later| later != time);
     assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
     sites[0].kill();
     nats.restart();
