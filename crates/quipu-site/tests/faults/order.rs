@@ -17,7 +17,7 @@ pub(crate) struct Access {
     pub(crate) completion: Completion,
 }
 
-/// What a client knows about its command.
+/// A client's knowledge about its command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Completion {
     /// The command may have run, or may still run.

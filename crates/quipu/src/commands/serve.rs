@@ -121,7 +121,7 @@ struct Settings {
         help_heading = REPLICATION
     )]
     peer: Vec<Given<Peer>>,
-    /// Which commands run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong (all, as on
+    /// Commands that run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong (all, as on
     /// one Redis) [default: decisions]
     ///
     /// PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. Each start sets these modes for the

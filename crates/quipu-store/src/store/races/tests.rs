@@ -1,4 +1,4 @@
-//! Which pairs of concurrent commands are races, and that nothing else is.
+//! Tests of the pairs of concurrent commands that are races, and of those that are not.
 
 use super::RaceKind::{self, Add, Count, Delete, Increment, Overwrite, Push, Remove, Swap};
 use crate::Store;

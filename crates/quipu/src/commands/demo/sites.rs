@@ -236,9 +236,9 @@ impl Sites {
         (if is_running { Phase::Starting } else { Phase::Stopped }, None)
     }
 
-    fn connect(&self, site: usize, patience: Duration) -> io::Result<RemoteConnection> {
+    fn connect(&self, site: usize, timeout: Duration) -> io::Result<RemoteConnection> {
         let mut connection = Remote::new(Location::Tcp(format!("127.0.0.1:{}", self.ports[site]))).open()?;
-        connection.set_timeout(patience)?;
+        connection.set_timeout(timeout)?;
         Ok(connection)
     }
 
