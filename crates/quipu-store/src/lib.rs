@@ -105,7 +105,7 @@ pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
-pub use keyspace::Keyspace;
+pub use keyspace::{Keyspace, PREFETCHED};
 pub use mode::{Mode, prefix_of};
 pub use notifications::raise_expired;
 pub use number::parse_integer;

@@ -20,6 +20,9 @@ pub(crate) use increments::{Increment, IncrementWriter, Lookahead};
 /// Approximate size of an encoded header, in bytes.
 const HEADER: usize = 64;
 
+/// Maximum number of changes for which memory is reserved before they are decoded. A header can be damaged.
+const MAX_RESERVED: usize = 4096;
+
 /// Consecutive changes of one incarnation, encoded for the WAL and for other sites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
@@ -157,8 +160,9 @@ pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
 impl<'a> Parsed<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, FrameError> {
         let (header, mut rest) = header(bytes)?;
-        let mut changes = Vec::new();
-        for _ in header.increments..header.count {
+        let count = usize::try_from(header.count - header.increments).unwrap_or(usize::MAX);
+        let mut changes = Vec::with_capacity(count.min(MAX_RESERVED));
+        for _ in 0..count {
             let malformed = |_| FrameError::Malformed { at: bytes.len() - rest.len() };
             let (change, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
             changes.push(change);

@@ -70,6 +70,10 @@ pub(super) trait Unboxed: Default {
     const STORAGE: Storage;
 
     fn slab(contents: &mut Contents) -> &mut Slab<Self>;
+
+    fn insert_into(self, contents: &mut Contents) -> Short {
+        Short::Elsewhere(Self::STORAGE, Self::slab(contents).insert(self).to_le_bytes())
+    }
 }
 
 macro_rules! unboxed {
@@ -134,6 +138,7 @@ impl Contents {
         }
     }
 
+    #[inline]
     pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
         let Short::Elsewhere(Storage::Object, cell) = short else { return None };
         self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
@@ -156,24 +161,27 @@ impl Contents {
         if storage == T::STORAGE { T::slab(self).get_mut(u32::from_le_bytes(cell)) } else { None }
     }
 
-    pub(super) fn insert_part<T: Unboxed>(&mut self, part: T) -> Short {
-        Short::Elsewhere(T::STORAGE, T::slab(self).insert(part).to_le_bytes())
+    pub(super) fn insert_object(&mut self, object: Object) -> Short {
+        Short::Elsewhere(Storage::Object, self.objects.insert(Some(Box::new(object))).to_le_bytes())
     }
 
-    /// Stores an object, in a more compact form if that is possible.
-    pub(crate) fn insert(&mut self, mut object: Box<Object>) -> Short {
-        if let Some(partials) = object.partials() {
-            return self.insert_partials(&partials);
-        }
-        let is_alone = object.only_part().is_some();
-        let only = object.parts.iter_mut().next().filter(|_| is_alone);
-        match only {
-            Some(AnyPart::Hash(part)) => self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::Set(part)) => self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::SortedSet(part)) => self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::List(part)) => self.insert_part(std::mem::take(&mut **part)),
-            _ => Short::Elsewhere(Storage::Object, self.objects.insert(Some(object)).to_le_bytes()),
-        }
+    /// Replaces an object with a more compact form, if it has one.
+    pub(super) fn compact(&mut self, short: &mut Short) {
+        let Some(object) = self.object_mut(*short) else { return };
+        let compact = if let Some(partials) = object.partials() {
+            self.insert_partials(&partials)
+        } else {
+            let is_alone = object.only_part().is_some();
+            let only = object.parts.iter_mut().next().filter(|_| is_alone);
+            match only {
+                Some(AnyPart::Hash(part)) => std::mem::take(&mut **part).insert_into(self),
+                Some(AnyPart::Set(part)) => std::mem::take(&mut **part).insert_into(self),
+                Some(AnyPart::SortedSet(part)) => std::mem::take(&mut **part).insert_into(self),
+                Some(AnyPart::List(part)) => std::mem::take(&mut **part).insert_into(self),
+                _ => return,
+            }
+        };
+        self.free(std::mem::replace(short, compact));
     }
 
     pub(crate) fn free(&mut self, short: Short) {
@@ -199,23 +207,23 @@ impl Contents {
         counters + parts + self.objects.spare()
     }
 
-    /// Takes the content of an entry of the table out as an object.
-    #[expect(clippy::unnecessary_box_returns, reason = "most objects are already in a box")]
-    pub(crate) fn take(&mut self, short: Short) -> Box<Object> {
-        if let Short::Elsewhere(storage, cell) = short {
-            let cell = u32::from_le_bytes(cell);
-            match storage {
-                Storage::Object => return self.objects.take(cell).unwrap_or_default(),
-                Storage::Hash => return Object::of_part(self.hashes.take(cell)).into(),
-                Storage::Set => return Object::of_part(self.sets.take(cell)).into(),
-                Storage::SortedSet => return Object::of_part(self.scores.take(cell)).into(),
-                Storage::List => return Object::of_part(self.lists.take(cell)).into(),
-                _ => {}
-            }
-        }
-        let object = self.get(&short).map(|content| content.to_object().into_owned()).unwrap_or_default();
-        self.free(short);
-        Box::new(object)
+    /// Returns the content of an entry of the table as an object. A compact form is replaced with one.
+    pub(super) fn expand(&mut self, short: &mut Short) -> Option<&mut Object> {
+        let object = match *short {
+            Short::Elsewhere(Storage::Object, _) => return self.object_mut(*short),
+            Short::Elsewhere(Storage::Hash, _) => self.take_part::<Fields>(*short)?,
+            Short::Elsewhere(Storage::Set, _) => self.take_part::<Members>(*short)?,
+            Short::Elsewhere(Storage::SortedSet, _) => self.take_part::<SortedSet>(*short)?,
+            Short::Elsewhere(Storage::List, _) => self.take_part::<List>(*short)?,
+            _ => self.get(short)?.to_object().into_owned(),
+        };
+        self.free(*short);
+        *short = self.insert_object(object);
+        self.object_mut(*short)
+    }
+
+    fn take_part<T: Unboxed + Typed>(&mut self, short: Short) -> Option<Object> {
+        Some(Object::of_part(std::mem::take(self.part_mut::<T>(short)?)))
     }
 }
 
@@ -242,10 +250,12 @@ impl super::Keyspace {
 }
 
 impl<'a> Content<'a> {
+    #[inline]
     pub(crate) fn is_alive(self) -> bool {
         self.kind().is_some()
     }
 
+    #[inline]
     pub(crate) fn kind(self) -> Option<Kind> {
         match self {
             Self::Counter(_) => Some(Kind::String),

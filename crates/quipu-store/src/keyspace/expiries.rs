@@ -19,6 +19,7 @@ use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation, NEVER};
 use crate::ordered;
+use crate::types::string::value::clock;
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
 const RETAINED: u64 = 1 << 63;
@@ -55,6 +56,12 @@ impl WriteTimes<'_> {
 }
 
 impl Expiry {
+    /// Returns the expiry of a string that was written at a time. It never comes.
+    #[inline]
+    pub(crate) fn of_write(dot: Dot, time: u64, history: &History) -> Self {
+        Self { dot, since: if history.time(dot) == 0 { 0 } else { clock(time) }, until: NEVER }
+    }
+
     pub(crate) const fn start(&self) -> u64 {
         self.since & !RETAINED
     }
@@ -81,13 +88,19 @@ impl Expiries {
         self.0.iter()
     }
 
-    /// Returns the only expiry, if it never comes.
+    /// Returns the expiry, if there is exactly one and it counts.
     #[inline]
-    pub(crate) fn never_mut(&mut self) -> Option<&mut Expiry> {
-        match &mut self.0[..] {
-            [one] if one.until == NEVER => Some(one),
+    pub(crate) fn only(&self) -> Option<&Expiry> {
+        match &self.0[..] {
+            [one] if one.until > 0 && !one.is_mark() => Some(one),
             _ => None,
         }
+    }
+
+    /// Returns the expiry, if there is exactly one.
+    #[inline]
+    pub(crate) fn only_mut(&mut self) -> Option<&mut Expiry> {
+        if let [one] = &mut self.0[..] { Some(one) } else { None }
     }
 
     /// Returns the first expiry after `time` that counts, or [`NEVER`].
@@ -103,7 +116,11 @@ impl Expiries {
 
     /// Returns the last expiry up to `time` that counts, or 0.
     pub(crate) fn last(&self, time: u64) -> u64 {
-        self.counting().filter(|until| *until <= time).max().unwrap_or(0)
+        match self.only() {
+            Some(one) if one.until <= time && one.until != NEVER => one.until,
+            Some(_) => 0,
+            None => self.counting().filter(|until| *until <= time).max().unwrap_or(0),
+        }
     }
 
     /// Returns the expiries that no other one had prolonged before.
@@ -125,6 +142,9 @@ impl Expiries {
     /// after each value stays, too. `has` returns true if a value was written in a range of times. It is only
     /// called for expiries that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
+        if passed == 0 && self.only().is_some() {
+            return Vec::new();
+        }
         let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
         let is_last = |one: &&Expiry| {
             let mut others = self.0.iter().filter(is_set);
@@ -153,7 +173,9 @@ impl Expiries {
 
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
-        WriteTimes { marks: self.marks().map(|mark| (mark.dot, mark.since)).collect(), history }
+        let mut marks = SmallVec::new();
+        self.marks().for_each(|mark| marks.push((mark.dot, mark.since)));
+        WriteTimes { marks, history }
     }
 
     /// Returns a time after which no value under the key was written.

@@ -46,7 +46,7 @@ impl Keyspace {
             let are_due = |keys: &Self| Some(keys.at(cell)?.1.object()?.ids()?.are_due(keys.now, time));
             if are_due(self) == Some(true) {
                 let now = self.now;
-                self.change(cell, |object| object.forget_ids(now, is_over));
+                self.change(cell, &mut |object| object.forget_ids(now, is_over));
             }
             if are_due(self).is_none() {
                 self.with_ids.cells.remove(&cell);

@@ -75,7 +75,7 @@ impl Keyspace {
         let mut was_pending = false;
         let mut is_expiring = false;
         let env = Env { history, seed: self.seed };
-        self.change(cell, |object| {
+        self.change(cell, &mut |object| {
             let dot = Dot::new(me, Dot::PENDING);
             object.begin(dot, env);
             if let Some(increments) = object.own_increments(&Target::key(key), me) {
@@ -136,9 +136,6 @@ impl Keyspace {
     /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest
     /// counters, all pending increments are taken, because many searches would take long.
     pub(crate) fn take_pending_at(&mut self, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
-        if self.pending.is_empty() && self.fractions.is_empty() {
-            return SmallVec::new();
-        }
         let Some(cell) = self.find(key).filter(|cell| self.is_pending(*cell)) else {
             return SmallVec::new();
         };
@@ -152,6 +149,12 @@ impl Keyspace {
         }
         let whole = self.pending.drain(..).map(|(cell, before)| (cell, before.into()));
         self.fractions.drain(..).chain(whole).collect()
+    }
+
+    /// Returns true if some increments are not in a frame yet.
+    #[inline]
+    pub(crate) const fn has_pending(&self) -> bool {
+        !self.pending.is_empty() || !self.fractions.is_empty()
     }
 
     /// Returns true if the latest increments of a counter are not in a frame yet.
@@ -175,9 +178,9 @@ impl Keyspace {
         if let Some(object) = self.contents.object_mut(*short) {
             return Some((name, object.scalar.number_increments(dot)?));
         }
-        let mut object = self.contents.take(*short);
+        let object = self.contents.expand(short)?;
         let total = object.scalar.number_increments(dot);
-        *short = self.contents.insert(object);
+        self.contents.compact(short);
         Some((name, total?))
     }
 

@@ -2,8 +2,8 @@
 //!
 //! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
 //! - `expiries.rs`: the expiries of a key, and which count. `expired.rs`: hidden values beside newer ones.
-//! - `fields.rs`: the keys whose hashes have fields with expiries.
-//! - `increments.rs`: the short path of counters. `ids.rs`: counters whose increments have ids.
+//! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
+//! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 //!
 //! Imports: `causal`, `collections`, `database`, `frame`, `number`, `ordered`, `types`.
@@ -16,6 +16,7 @@ mod ids;
 mod increments;
 mod moves;
 mod object;
+mod plain;
 mod uses;
 
 use std::collections::BTreeSet;
@@ -25,13 +26,13 @@ use std::ops::Bound;
 use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
-use crate::causal::{Author, Dot, History, Incarnation};
+use crate::causal::{Author, History, Incarnation};
 use crate::collections::{Cells, Container, Garbage, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
 pub(crate) use content::Content;
-use content::{Contents, Short};
+use content::{Contents, Short, Unboxed};
 pub(crate) use expiries::Expiry;
 use fields::FieldIndex;
 use ids::CountersWithIds;
@@ -42,6 +43,9 @@ use uses::Uses;
 
 /// Maximum expired keys that are counted at a time.
 const MAX_COUNTED: usize = 1000;
+
+/// The number of keys that [`Keyspace::find_cells`] should get at a time.
+pub const PREFETCHED: usize = 32;
 
 /// The number of keys at one place.
 #[derive(Clone, Copy, Default)]
@@ -172,7 +176,7 @@ impl Keyspace {
     fn hide_fields(&mut self, cell: u32) {
         let now = self.now;
         let mut count = 0;
-        self.change(cell, |object| count = object.hide_fields(now));
+        self.change(cell, &mut |object| count = object.hide_fields(now));
         if let Some((name, _)) = self.at(cell).filter(|(_, content)| count > 0 && content.expiry() > now) {
             self.expired_fields.push((name.to_vec(), count));
         }
@@ -253,23 +257,27 @@ impl Keyspace {
         self.content(key).filter(|content| content.expiry() > now)
     }
 
-    /// Prefetches the keys of the next commands. `args` are the first two arguments of each.
-    pub fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
-        self.table.find_all(args.clone().map(|[key, _]| key), &mut self.ahead);
-        if self.ahead.len() > 1 {
-            let mut contents = SmallVec::<[_; 32]>::new();
-            for (cell, [_, name]) in self.ahead.iter().zip(args) {
-                // Other content is in the table, which has been read.
-                if let Some((_, short @ Short::Elsewhere(..))) = self.table.at(*cell)
-                    && let Some(content) = self.contents.get(short)
-                {
-                    contents.push((content, name));
-                }
-            }
-            // The short loop lets the processor read all of them at the same time.
-            let touched = contents.iter().map(|(content, name)| content.touch(name));
-            black_box(touched.fold(0, |all, one| all ^ one));
+    /// Prefetches the keys of the next commands or changes, each with the field or member that it may name.
+    ///
+    /// Reaching a value takes several dependent reads of memory. Each loop makes one of them for all keys, so
+    /// the processor waits for many cache misses at the same time.
+    pub fn find_cells(&mut self, names: &[[&[u8]; 2]]) {
+        self.table.find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
+        if names.len() < 2 {
+            return;
         }
+        let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
+        let mut parts = SmallVec::<[_; PREFETCHED]>::new();
+        for (cell, [_, member]) in self.ahead.iter().zip(names) {
+            match self.at(*cell) {
+                None | Some((_, Content::Counter([_]))) => {}
+                Some((_, Content::Object(object))) => objects.push(object),
+                Some((_, part)) => parts.push((part, member)),
+            }
+        }
+        black_box(objects.iter().fold(false, |all, object| all ^ object.touch()));
+        black_box(objects.iter().fold(0, |all, object| all ^ object.scalar.touch()));
+        black_box(parts.iter().fold(0, |all, (part, member)| all ^ part.touch(member)));
     }
 
     /// Expects the key of the command at `index` in the latest call of [`Keyspace::find_cells`].
@@ -286,7 +294,7 @@ impl Keyspace {
     /// Returns the cell of a key. A new key gets an empty object.
     fn find_or_insert(&mut self, key: &[u8]) -> u32 {
         self.find(key).unwrap_or_else(|| {
-            let new = self.contents.insert(Box::default());
+            let new = self.contents.insert_object(Object::default());
             self.insert(key, new)
         })
     }
@@ -294,30 +302,52 @@ impl Keyspace {
     fn insert(&mut self, name: &[u8], content: Short) -> u32 {
         let cell = self.table.insert(name, content);
         self.cells[usize::from(place_of(name))].insert(cell);
+        self.expected = cell;
         cell
     }
 
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
-        let cell = self.find(change.key()).unwrap_or_else(|| {
+        let key = change.key();
+        let cell = if let Some(cell) = self.find(key) {
+            cell
+        } else if let Some(string) = plain::create(change, author, history) {
+            let new = self.contents.insert_object(string);
+            self.insert(key, new);
+            return self.count_of(key).alive += 1;
+        } else {
             let new = match change.part() {
-                Some(Kind::Hash) => self.contents.insert_part(Fields::default()),
-                Some(Kind::Set) => self.contents.insert_part(Members::default()),
-                Some(Kind::SortedSet) => self.contents.insert_part(SortedSet::default()),
-                Some(Kind::List) => self.contents.insert_part(List::default()),
-                _ => self.contents.insert(Box::default()),
+                Some(Kind::Hash) => Fields::default().insert_into(&mut self.contents),
+                Some(Kind::Set) => Members::default().insert_into(&mut self.contents),
+                Some(Kind::SortedSet) => SortedSet::default().insert_into(&mut self.contents),
+                Some(Kind::List) => List::default().insert_into(&mut self.contents),
+                _ => self.contents.insert_object(Object::default()),
             };
-            self.insert(change.key(), new)
-        });
-        if self.apply_to_part(cell, change, author, history).is_some() {
-            return;
+            self.insert(key, new)
+        };
+        let Some((_, &short)) = self.table.at(cell) else { return };
+        let applied = match self.contents.object_mut(short) {
+            Some(object) => plain::apply(object, change, author, history).map(|changed| {
+                self.recount(cell, place_of(key), (true, changed.old_expiry), changed.visibility());
+                if changed.new_expiry.is_none() {
+                    self.remove(cell);
+                }
+            }),
+            None => self.apply_to_part(cell, change, author, history),
+        };
+        if applied.is_none() {
+            self.apply_to_object(cell, change, author, history);
         }
+    }
+
+    /// Applies any change to any content.
+    fn apply_to_object(&mut self, cell: u32, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let env = Env { history, seed: self.seed };
         let Self { now, me, .. } = *self;
         let mut has_leftovers = false;
         let mut is_moved = false;
         let mut is_expiring = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
-        self.change(cell, |object| {
+        self.change(cell, &mut |object| {
             // Large parts of which the author had seen everything are freed later, and not entry by entry.
             let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
             if is_large && author.has_seen_all(history) {
@@ -398,72 +428,78 @@ impl Keyspace {
             count.alive = count.alive + usize::from(is_visible) - usize::from(was_visible);
         }
         if is_empty {
-            self.contents.free(short);
             self.remove(cell);
         }
         Some(())
     }
 
-    /// Replaces a written string, if nothing else is under the key, not even an expiry. Returns false
-    /// otherwise. `at` is the time of the write, and `since` that from which it keeps the key.
+    /// Returns true if a key has no content, or a plain string that has not expired.
     #[inline]
-    pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
-        let short = self.find(key).and_then(|cell| self.table.at(cell)).map(|(_, short)| *short);
-        let object = short.and_then(|short| self.contents.object_mut(short));
-        object.is_some_and(|object| object.overwrite(value, dot, at, since))
+    pub(crate) fn is_missing_or_plain(&self, key: &[u8]) -> bool {
+        let expiry = |content: Content<'_>| content.object().and_then(plain::expiry_of);
+        self.content(key).is_none_or(|content| expiry(content).is_some_and(|expiry| expiry > self.now))
     }
 
-    /// Changes the object at a cell, updates the live key count and the expiries, and frees spare memory.
-    fn change(&mut self, cell: u32, change: impl FnOnce(&mut Object)) {
+    /// Changes the object at a cell, updates the counts and indexes, and frees spare memory.
+    fn change(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
         let Some((name, short)) = self.table.entry_mut(cell) else { return };
-        let place = usize::from(place_of(name));
-        let mut object = self.contents.take(*short);
-        let was_alive = object.kind().is_some();
-        let expiry = object.expiry();
-        let was_hidden = was_alive && (expiry, cell) <= self.counted;
+        let place = place_of(name);
+        let Some(object) = self.contents.expand(short) else { return };
+        let before = (object.kind().is_some(), object.expiry());
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
-        change(&mut object);
+        change(object);
         object.hide_fields(self.now);
         let new_times = object.field_times();
         if field_times != new_times {
             self.fields.update(cell, field_times, new_times);
-            let count = &mut self.counts[place].with_expiring_fields;
+            let count = &mut self.counts[usize::from(place)].with_expiring_fields;
             *count = *count + usize::from(new_times.next.is_some()) - usize::from(field_times.next.is_some());
         }
-        let is_alive = object.kind().is_some();
-        let new_expiry = object.expiry();
-        let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
-        if (was_alive, was_hidden, expiry) != (is_alive, is_hidden, new_expiry) {
-            let count = &mut self.counts[place];
-            count.alive = count.alive + usize::from(is_alive) - usize::from(was_alive);
-            count.hidden = count.hidden + usize::from(is_hidden) - usize::from(was_hidden);
-            count.expiring = count.expiring + usize::from(new_expiry != NEVER) - usize::from(expiry != NEVER);
-        }
-        if expiry != new_expiry {
-            self.expiries.remove(&(expiry, cell));
-            if new_expiry != NEVER {
-                self.expiries.insert((new_expiry, cell));
-            }
-        }
-        if cleanup_time != object.cleanup_time() {
+        let new_cleanup_time = object.cleanup_time();
+        if cleanup_time != new_cleanup_time {
             self.mixed.remove(&(cleanup_time, cell));
-            if object.cleanup_time() > 0 {
-                self.mixed.insert((object.cleanup_time(), cell));
+            if new_cleanup_time > 0 {
+                self.mixed.insert((new_cleanup_time, cell));
             }
         }
-        self.with_ids.note(cell, &object);
+        self.with_ids.note(cell, object);
+        let after = (object.kind().is_some(), object.expiry());
         if object.is_empty() {
             self.remove(cell);
         } else {
-            *short = self.contents.insert(object);
+            self.contents.compact(short);
+        }
+        self.recount(cell, place, before, after);
+    }
+
+    /// Updates the counts and the index of expiries. Each pair is whether the key has a value, and its expiry.
+    #[inline]
+    fn recount(&mut self, cell: u32, place: u8, before: (bool, u64), after: (bool, u64)) {
+        if before == after {
+            return;
+        }
+        let [old, new] = [before, after].map(|(is_alive, expiry)| {
+            [is_alive, is_alive && (expiry, cell) <= self.counted, expiry != NEVER].map(usize::from)
+        });
+        let Count { alive, hidden, expiring, .. } = &mut self.counts[usize::from(place)];
+        for (index, count) in [alive, hidden, expiring].into_iter().enumerate() {
+            *count = *count + new[index] - old[index];
+        }
+        let (old, new) = (before.1, after.1);
+        if old != new && old != NEVER {
+            self.expiries.remove(&(old, cell));
+        }
+        if old != new && new != NEVER {
+            self.expiries.insert((new, cell));
         }
     }
 
-    /// Removes the name of a key without content. Another key will get its cell.
+    /// Removes a key. Another key will get its cell.
     fn remove(&mut self, cell: u32) {
-        if let Some((name, _)) = self.table.at(cell) {
+        if let Some((name, short)) = self.table.at(cell) {
             self.cells[usize::from(place_of(name))].remove(cell);
+            self.contents.free(*short);
         }
         self.table.remove(cell);
         self.forget_uses(cell);
@@ -487,7 +523,8 @@ impl Keyspace {
     /// Changes the content of a key while a snapshot is restored.
     pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
         let cell = self.find_or_insert(key);
-        self.change(cell, change);
+        let mut change = Some(change);
+        self.change(cell, &mut |object| change.take().map_or((), |change| change(object)));
     }
 
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
@@ -528,12 +565,6 @@ impl Keyspace {
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
         !self.expiries.is_empty() || !self.mixed.is_empty()
-    }
-
-    /// Returns true if an expiry may hide a part of some key.
-    #[inline]
-    pub(crate) fn has_passed_expiries(&self) -> bool {
-        !self.mixed.is_empty() || self.expiries.first().is_some_and(|(expiry, _)| *expiry <= self.now)
     }
 
     /// Returns the first expiry of all keys, or [`NEVER`].

@@ -10,12 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry};
-use crate::causal::{Author, Dot, History, Incarnation, NEVER, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::{Container, OVERHEAD};
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::string::value::clock;
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, FieldTimes, Fields, HllShares, Kind,
     Members, Part, PartialSums, Parts, Scalar, Target, Typed,
@@ -79,6 +78,7 @@ impl Object {
     }
 
     /// Returns the compact form, if there is only a counter that has one.
+    #[inline]
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
         if is_alone { self.scalar.partials() } else { None }
@@ -114,6 +114,7 @@ impl Object {
     }
 
     /// Returns the type of the only content, if there is neither a string nor an expiry.
+    #[inline]
     pub(crate) fn only_part(&self) -> Option<Kind> {
         let is_alone = self.scalar.is_empty() && self.expiries.is_empty() && self.expired.is_none();
         if is_alone { self.parts.only() } else { None }
@@ -125,11 +126,18 @@ impl Object {
         self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
     }
 
+    #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
     }
 
-    /// Returns the time from which the key is hidden, or [`NEVER`].
+    /// Reads each cache line of the object. The result depends on them.
+    #[inline]
+    pub(super) fn touch(&self) -> bool {
+        self.scalar.is_empty() ^ self.parts.is_empty() ^ self.expiries.is_empty() ^ self.expired.is_none()
+    }
+
+    /// Returns the time from which the key is hidden, or [`NEVER`](super::NEVER).
     #[inline]
     pub(crate) fn expiry(&self) -> u64 {
         self.expiries.next(self.hidden_until())
@@ -189,22 +197,6 @@ impl Object {
             is_moved |= self.arrange(env);
         }
         is_moved
-    }
-
-    /// Replaces a string without an expiry by a later one of this site. Returns false if there is more.
-    #[inline]
-    pub(crate) fn overwrite(&mut self, value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
-        if !self.is_written_string() {
-            return false;
-        }
-        let (Some(expiry), Some(write)) = (self.expiries.never_mut(), self.scalar.whole_mut()) else {
-            return false;
-        };
-        *expiry = Expiry { dot, since, until: NEVER };
-        write.dot = dot;
-        write.at = at;
-        write.value.set(value);
-        true
     }
 
     fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
@@ -291,9 +283,8 @@ impl Object {
         match change {
             // A concurrent expiry is for another value.
             Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
-                let since = if history.time(dot) == 0 { 0 } else { clock(*time) };
                 self.expiries.clear(author, &[]);
-                self.expiries.add(Expiry { dot, since, until: NEVER });
+                self.expiries.add(Expiry::of_write(dot, *time, history));
             }
             Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
             Change::Expire { expiry, .. } => {

@@ -18,7 +18,7 @@ use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::{EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
-use crate::keyspace::{Content, Object};
+use crate::keyspace::{Content, Object, PREFETCHED};
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::{Change, Scalar, Target};
@@ -48,8 +48,10 @@ impl Store {
     pub(crate) fn make(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
-        for (cell, before) in self.keys.take_pending_at(change.key()) {
-            self.number_increments(cell, &before);
+        if self.keys.has_pending() {
+            for (cell, before) in self.keys.take_pending_at(change.key()) {
+                self.number_increments(cell, &before);
+            }
         }
         let dot = self.append(change);
         let author = Author { dot, seen: self.history.all_known() };
@@ -162,6 +164,7 @@ impl Store {
     }
 
     /// Notes a change of a key for the clients that watch or track it.
+    #[inline]
     pub(crate) fn notify(&mut self, key: &[u8]) {
         self.watches.note(key);
         self.tracking.note(key);
@@ -266,7 +269,7 @@ impl Store {
             self.set_time(header.time.saturating_add(self.lag));
         }
 
-        if parsed.changes.contains(&Change::Flush) && !self.recent.has_unseen(header, &self.history) {
+        if parsed.changes.iter().any(Change::is_flush) && !self.recent.has_unseen(header, &self.history) {
             return Ok(Receipt::Forgotten);
         }
         // The author knows that all sites can read this format.
@@ -304,34 +307,24 @@ impl Store {
     /// flush: the frame's own flush and the reserved key are left out.
     fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
         let Parsed { header, changes, mut increments } = frame;
-        let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
-        for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
-            let is_done = is_again && change.key() == RESERVED
-                || self.note_decision(change, header.version)
-                || self.receive_event(change);
-            if *change == Change::Flush {
-                self.flush_seen(incarnation, number, seen);
-            } else if !is_done {
-                self.before_change(change.key());
-                self.replay.track_change(change, &self.keys);
+        let flush = is_again.then(|| changes.iter().rposition(Change::is_flush)).flatten();
+        let skipped = flush.map_or(0, |at| at + 1);
+        let mut numbers = header.first + skipped as u64..;
+        let mut names = Vec::with_capacity(PREFETCHED);
+        for batch in changes[skipped..].chunks(PREFETCHED) {
+            names.clear();
+            names.extend(batch.iter().map(|change| [change.key(), change.field().unwrap_or_default()]));
+            self.keys.find_cells(&names);
+            for (index, (change, number)) in batch.iter().zip(&mut numbers).enumerate() {
+                self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(incarnation, number), seen };
-                let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
-                let before = removes.then(|| self.keys.len());
-                self.keys.apply(change, &author, &self.history);
-                self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
-                if change.key() == RESERVED {
-                    self.read_reserved();
-                }
-                self.note_received(change.key());
-                if matches!(change, Change::Patch { .. }) {
-                    self.missing.note(&self.keys, change.key());
-                }
+                self.apply_change(change, &author, header.version, is_again);
             }
         }
         let mut number = header.first + (header.count - header.increments);
         let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
-            self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
+            self.keys.find_cells(&batch.iter().map(|increment| [increment.key, &[]]).collect::<Vec<_>>());
             for (index, increment) in batch.iter().enumerate() {
                 self.before_change(increment.key);
                 self.replay.track_increment(increment.key, || increment.by());
@@ -341,6 +334,31 @@ impl Store {
                 self.note_received(increment.key);
                 number += 1;
             }
+        }
+    }
+
+    /// Applies one change of a frame in a format. `is_again` is as in [`Self::apply`].
+    fn apply_change(&mut self, change: &Change<'_>, author: &Author<'_>, format: u8, is_again: bool) {
+        let key = change.key();
+        let is_reserved = key == RESERVED;
+        if is_reserved && (is_again || self.note_decision(change, format) || self.receive_event(change)) {
+            return;
+        }
+        if change.is_flush() {
+            return self.flush_seen(author.dot.incarnation(), author.dot.number(), author.seen);
+        }
+        self.before_change(key);
+        self.replay.track_change(change, &self.keys);
+        let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
+        let before = removes.then(|| self.keys.len());
+        self.keys.apply(change, author, &self.history);
+        self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
+        if is_reserved {
+            self.read_reserved();
+        }
+        self.note_received(key);
+        if matches!(change, Change::Patch { .. }) {
+            self.missing.note(&self.keys, key);
         }
     }
 

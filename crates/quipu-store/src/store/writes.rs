@@ -1,6 +1,6 @@
 //! The writes that all data types share: removing and expiring keys, and the store's metadata.
 //!
-//! The short paths of `SET` and `INCR` are here too, because they change the keyspace without a [`Change`].
+//! The short path of `INCR` is here too, because it changes the keyspace without a [`Change`].
 
 use quipu_crdt::VersionVector;
 use quipu_rdb::Value;
@@ -13,7 +13,7 @@ use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use crate::causal::{Dot, HELD, real_expiry};
 use crate::database::{Databases, RESERVED};
 use crate::format::TIMED;
-use crate::keyspace::{Content, Expiry, NEVER, Object};
+use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::stock::is_stock;
@@ -51,9 +51,8 @@ impl Store {
         }
         let Some(content) = self.keys.content(key) else { return };
         let expiry = content.expiry();
-        let is_old = expiry <= self.now || expiry != NEVER && !content.is_alive();
-        match self.passed(key) {
-            0 if is_old => self.clear(key),
+        match content.object().map_or(0, |object| self.passed_in(object)) {
+            0 if expiry <= self.now || expiry != NEVER && !content.is_alive() => self.clear(key),
             0 => {}
             passed => self.mark(key, passed),
         }
@@ -61,10 +60,11 @@ impl Store {
 
     /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes them at once.
     pub(crate) fn passed(&self, key: &[u8]) -> u64 {
-        if self.format < TIMED || !self.keys.has_passed_expiries() {
-            return 0;
-        }
-        self.keys.object(key).map_or(0, |object| object.passed(self.now))
+        if self.keys.has_expiries() { self.keys.object(key).map_or(0, |it| self.passed_in(it)) } else { 0 }
+    }
+
+    fn passed_in(&self, object: &Object) -> u64 {
+        if self.format < TIMED { 0 } else { object.passed(self.now) }
     }
 
     /// Says that this site writes to a key after an expiry.
@@ -110,10 +110,11 @@ impl Store {
         if self.format < TIMED {
             return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
         }
-        let passed = self.passed(key);
+        let object = self.keys.object(key);
+        let passed = object.map_or(0, |object| self.passed_in(object));
         let mut since = self.now.max(passed);
         let mut keeps = Vec::new();
-        if let Some(object) = self.keys.object(key) {
+        if let Some(object) = object {
             since = since.min(object.expiries.alive_since(passed).unwrap_or(NEVER));
             keeps = object.kept(passed, &self.history);
         }
@@ -158,8 +159,12 @@ impl Store {
             let mut passed = object.expiries.iter().filter(|expiry| expiry.until <= until);
             is_due && passed.all(|expiry| is_known(expiry.dot))
         });
-        for key in &due {
-            if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
+        for keys in due.chunks(PREFETCHED) {
+            self.keys.find_cells(&keys.iter().map(|key| [&key[..], &[]]).collect::<Vec<_>>());
+            for (index, key) in keys.iter().enumerate() {
+                self.keys.expect_cell(index);
+                if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
+            }
         }
         let fields = self.expire_fields(since, until, known_by_all, max);
         // No expiry needs the times of older changes any more.
@@ -220,24 +225,6 @@ impl Store {
         self.clear(&name);
         self.lookups.evicted += 1;
         Some(name)
-    }
-
-    /// Replaces a written string without an expiry, the usual case, in one lookup. Otherwise returns false.
-    pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
-        self.before_change(key);
-        let dot = Dot::new(self.me, self.last_number() + 1);
-        let since = if self.history.time(dot) == 0 { 0 } else { self.now };
-        if !self.keys.overwrite(key, value, dot, self.now, since) {
-            return false;
-        }
-        let at = Target::key(key);
-        let value = Bytes::new(value);
-        self.append(&Change::Write { at, time: self.now, value, keeps_expiry: false, seen: Vec::new() });
-        self.notify(key);
-        if self.outbox.is_full() {
-            self.seal();
-        }
-        true
     }
 
     /// Adds to a counter; the caller has checked that the sum fits.

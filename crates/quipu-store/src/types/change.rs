@@ -281,6 +281,10 @@ impl Change<'_> {
         }
     }
 
+    pub(crate) const fn is_flush(&self) -> bool {
+        matches!(self, Self::Flush)
+    }
+
     pub(crate) const fn is_of_expiries(&self) -> bool {
         match self {
             Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
@@ -295,6 +299,7 @@ impl Change<'_> {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }
 
+    #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         match self {
             Self::Increment { at, .. }

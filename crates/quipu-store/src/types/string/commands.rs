@@ -17,8 +17,8 @@ use crate::protocol::{
     index_range, integer, is, reply, unsigned,
 };
 use crate::store::{Store, races};
-use crate::types::HllShares;
 use crate::types::counter::partial_sum::PackedSum;
+use crate::types::{HllShares, Visible};
 use conditions::Comparison;
 
 /// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
@@ -45,6 +45,11 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
             // Each of them is below 2^39.
             let sum: i64 = partials.iter().map(PackedSum::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
+        }
+        Some(Content::Object(object))
+            if let Visible::Bytes(bytes) = object.scalar.visible(&store.history) =>
+        {
+            out.bulk(bytes);
         }
         Some(_) => string_or_hll(store, key)?.write_to(out),
     }
@@ -147,18 +152,19 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     }
     let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
-    let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_hll(store, key)?.map(Cow::into_owned) } else { None };
     let allowed = match options.comparison {
         Some((comparison, expected)) => comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?,
-        None => !(options.if_missing && is_there || options.if_there && !is_there),
+        None => !(options.if_missing && store.has(key) || options.if_there && !store.has(key)),
     };
     if allowed {
         store.refresh(key);
+        // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
+        let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
         if options.if_missing || options.comparison.is_some() || options.if_there && store.is_claim(key) {
-            claim(store, key, value, options.keeps_expiry);
+            claim(store, key, value, keeps_expiry);
         } else {
-            write_string(store, key, value, options.keeps_expiry);
+            write_string(store, key, value, keeps_expiry);
         }
         if options.if_missing {
             races::note_created(store, key);

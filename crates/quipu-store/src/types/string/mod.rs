@@ -132,6 +132,10 @@ impl Increments {
 }
 
 impl Scalar {
+    pub(crate) const fn of_write(write: ScalarWrite) -> Self {
+        Self { write: Some(write), more: None }
+    }
+
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
         let (folded, increments): (PartialSums, PartialSums) =
             partials.iter().copied().partition(PackedSum::is_folded);
@@ -558,7 +562,8 @@ fn is_replaced(write: &ScalarWrite) -> bool {
 
 /// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same
 /// incarnation, and then also the patches that need it.
-pub(super) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
+#[inline]
+pub(crate) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
 }
 

@@ -18,16 +18,16 @@ const SAVED: usize = 1 << 10;
 
 /// Gives a key a string as its only content, without an expiry.
 pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
-    if store.homes.is_deciding() || !store.overwrite(key, value) {
-        store.refresh(key);
-        write_string(store, key, value, false);
-    }
+    store.refresh(key);
+    write_string(store, key, value, false);
 }
 
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
-    let hides = store.passed(key) > 0;
+    // One lookup shows for most keys that they have neither hidden values nor increments.
+    let is_plain = store.keys.is_missing_or_plain(key);
+    let hides = !is_plain && store.passed(key) > 0;
     let rank = store.rank(key);
-    let increments = store.increments_under(key);
+    let increments = if is_plain { Vec::new() } else { store.increments_under(key) };
     store.change(&Change::Write {
         at: Target::key(key),
         time: store.now() + rank,
