@@ -31,6 +31,10 @@ const MAX_READ_AHEAD: usize = 1 << 20;
 /// Initial size of the buffer for input. It grows with longer commands and pipelines.
 const INITIAL_INPUT: usize = 4 << 10;
 
+/// The size up to which the buffer for input doubles after a read that fills it. A pipeline then takes one read,
+/// one commit and one write.
+const PIPELINE_INPUT: usize = 64 << 10;
+
 /// Longest command, and most input read while a client reads no replies. In bytes, as in Redis.
 const MAX_COMMAND: usize = 1 << 30;
 
@@ -412,6 +416,9 @@ impl InputBuffer<'_> {
             self.bytes.try_reserve_exact(more).map_err(|_| io::ErrorKind::OutOfMemory)?;
         }
         let count = self.reader.read_buf(&mut self.bytes).await?;
+        if self.bytes.len() == self.bytes.capacity() && self.bytes.len() < PIPELINE_INPUT {
+            self.bytes.reserve_exact(self.bytes.len());
+        }
         self.client.buffers.set(Buffer::Input, self.bytes.len());
         Ok(count)
     }

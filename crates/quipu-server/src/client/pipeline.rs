@@ -1,17 +1,14 @@
 //! The execution of the commands in a client's input.
 
-use quipu_store::{Output, Script};
+use quipu_store::{Output, PREFETCHED, Script};
 use smallvec::SmallVec;
 
 use super::fan_out;
 use super::session::{Lookahead, Session};
 use super::transaction::borrowed;
 use super::wait_for::WaitFor;
-use crate::net::resp::{RawArgs, Request, parse, parse_similar};
+use crate::net::resp::{Request, parse, parse_array};
 use crate::server::Server;
-
-/// Maximum number of commands that are read before the first of them is executed.
-const AHEAD: usize = 32;
 
 /// Replies are sent when they have grown to this size, even if more commands wait.
 pub(super) const OUTPUT: usize = 1 << 20;
@@ -56,9 +53,9 @@ impl Stop {
 }
 
 /// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
-pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
+pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Stop) {
     let mut at = 0;
-    let mut commands = SmallVec::new();
+    let mut batch = CommandBatch::default();
     while at < input.len() {
         if at >= SHARE {
             return (at, Stop::Yield);
@@ -66,8 +63,8 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
         if let Ok((shard, global)) = server.shard_mut(fan_out::expected_range(server, session)) {
             shard.make_room(global);
         }
-        read_ahead(&input[at..], session.is_authorized(), &mut commands);
-        if commands.is_empty() {
+        batch.read(&input[at..], session.is_authorized());
+        if batch.ends.is_empty() {
             session.client().set_pending_input(input.len() - at);
             let (length, result) = execute_other(server, session, &input[at..]);
             if let Err(stop) = result {
@@ -75,17 +72,15 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             }
             at += length;
         }
-        let arg = |args: &RawArgs<'a>, index| args.get(index).copied().unwrap_or_default();
         if !server.shards.has_several() {
-            let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
-            server.shards.first_mut().site.store.keys.find_cells(names);
+            server.shards.first_mut().site.store.keys.find_cells(&batch.names);
         }
-        for (index, (args, length)) in commands.iter().enumerate() {
+        for (index, (args, length)) in batch.commands().enumerate() {
             session.client().set_pending_input(input.len() - at);
             if !server.shards.has_several() {
                 server.shards.first_mut().site.store.keys.expect_cell(index);
             }
-            if *length > server.tunables.max_bulk
+            if length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
                 return (at, refuse_input(session, "ERR Protocol error: invalid bulk length"));
@@ -93,7 +88,7 @@ pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             if let Err(stop) = session.execute(server, args)
                 && let Err(stop) = carry(server, session, stop, args, &input[at..])
             {
-                return (at + stop.taken(*length), stop);
+                return (at + stop.taken(length), stop);
             }
             at += length;
         }
@@ -138,27 +133,46 @@ fn refuse_input(session: &mut Session, error: &str) -> Stop {
     Stop::Close
 }
 
-fn read_ahead<'a>(
-    mut input: &'a [u8],
-    is_authorized: bool,
-    commands: &mut SmallVec<[(RawArgs<'a>, usize); AHEAD]>,
-) {
-    commands.clear();
-    // The password changes the limits for later commands.
-    let max = if is_authorized { AHEAD } else { 1 };
-    let all = input.len();
-    let mut previous = &input[..0];
-    while commands.len() < max && all - input.len() < SHARE {
-        let similar = commands.last().and_then(|(args, _)| parse_similar(previous, args, input));
-        let (args, length) = match similar.map(|args| (args, previous.len())) {
-            Some(command) => command,
-            None => match parse(input, is_authorized) {
-                Request::Command(args, length) => (args, length),
-                _ => return,
-            },
-        };
-        commands.push((args, length));
-        (previous, input) = input.split_at(length);
+/// The next commands of an input. They are parsed together, so that their keys can be prefetched.
+#[derive(Default)]
+struct CommandBatch<'a> {
+    /// The arguments of all commands.
+    args: SmallVec<[&'a [u8]; 8 * PREFETCHED]>,
+    /// The end of each command in `args`, and its length in bytes.
+    ends: SmallVec<[(usize, usize); PREFETCHED]>,
+    /// The likely key of each command, and its likely field or member.
+    names: SmallVec<[[&'a [u8]; 2]; PREFETCHED]>,
+}
+
+impl<'a> CommandBatch<'a> {
+    /// Replaces the commands with the complete ones at the beginning of an input, except lines of text.
+    fn read(&mut self, input: &'a [u8], is_authorized: bool) {
+        self.args.clear();
+        self.ends.clear();
+        self.names.clear();
+        // The password changes the limits for later commands.
+        let max = if is_authorized { PREFETCHED } else { 1 };
+        let mut at = 0;
+        while self.ends.len() < max && at < SHARE && input.get(at) == Some(&b'*') {
+            let begin = self.args.len();
+            let Ok(length) = parse_array(&input[at..], is_authorized, |arg| self.args.push(arg)) else {
+                return;
+            };
+            self.ends.push((self.args.len(), length));
+            self.names.push(match self.args[begin..] {
+                // The score comes before the member.
+                [[b'z' | b'Z', ..], key, .., member] | [_, key, member, ..] => [key, member],
+                [_, key] => [key, &[]],
+                _ => [&[], &[]],
+            });
+            at += length;
+        }
+    }
+
+    /// Returns the arguments and the length of each command.
+    fn commands(&self) -> impl Iterator<Item = (&[&'a [u8]], usize)> {
+        let (args, mut begin) = (&self.args[..], 0);
+        self.ends.iter().map(move |&(end, length)| (&args[std::mem::replace(&mut begin, end)..end], length))
     }
 }
 

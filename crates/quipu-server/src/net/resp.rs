@@ -44,87 +44,65 @@ pub(crate) enum Request<'a> {
 pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     match buffer.first() {
         None => Request::Partial(1),
-        Some(b'*') => parse_array(buffer, is_authorized),
+        Some(b'*') => {
+            let mut args = RawArgs::new();
+            let length = parse_array(buffer, is_authorized, |arg| args.push(arg));
+            length.map_or_else(|other| other, |length| Request::Command(args, length))
+        }
         Some(_) => parse_line(buffer),
     }
 }
 
-/// Reads a command whose arguments are as long as those of the previous one, as in most pipelines. `args` are
-/// the previous ones, in the bytes `previous`. Returns `None` for any other input.
+/// Reads a command that begins with `*`, passes on its arguments, and returns its length. Fails with a
+/// [`Request`] that is no command, maybe after some arguments.
 #[inline]
-pub(crate) fn parse_similar<'a>(
-    previous: &'a [u8],
-    args: &RawArgs<'a>,
+pub(crate) fn parse_array<'a>(
     buffer: &'a [u8],
-) -> Option<RawArgs<'a>> {
-    let next = buffer.get(..previous.len())?;
-    let offset = |arg: &[u8]| arg.as_ptr().addr() - previous.as_ptr().addr();
-    // Often only the last argument differs.
-    let last = offset(args.last()?);
-    let only_last_differs = next[..last] == previous[..last];
-    let mut similar = match args.len() {
-        // This needs no call that copies.
-        few @ ..=4 => RawArgs::from_buf_and_len([&[]; 4], few),
-        _ => args.clone(),
-    };
-    let mut at = 0;
-    for (new, arg) in similar.iter_mut().zip(args) {
-        let begin = offset(arg);
-        if !only_last_differs && next[at..begin] != previous[at..begin] {
-            return None;
-        }
-        at = begin + arg.len();
-        *new = &next[begin..at];
-    }
-    Some(similar)
-}
-
-fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
+    is_authorized: bool,
+    mut push: impl FnMut(&'a [u8]),
+) -> Result<usize, Request<'a>> {
     let (count, mut at) = match number(buffer, 0) {
         ParsedNumber::Is(count, after) => (count, after),
-        ParsedNumber::Partial => return Request::Partial(buffer.len() + 1),
-        ParsedNumber::Long => return invalid("too big mbulk count string"),
-        ParsedNumber::Invalid => return invalid("invalid multibulk length"),
+        ParsedNumber::Partial => return Err(Request::Partial(buffer.len() + 1)),
+        ParsedNumber::Long => return Err(invalid("too big mbulk count string")),
+        ParsedNumber::Invalid => return Err(invalid("invalid multibulk length")),
     };
     // A negative length is an empty command, as in Redis.
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
     if count > MAX_ARGS {
-        return invalid("invalid multibulk length");
+        return Err(invalid("invalid multibulk length"));
     }
     if !is_authorized && count > MAX_UNAUTHENTICATED_ARGS {
-        return invalid("unauthenticated multibulk length");
+        return Err(invalid("unauthenticated multibulk length"));
     }
-    let mut args = RawArgs::new();
     for left in (0..count).rev() {
         match buffer.get(at) {
-            None => return Request::Partial(at + MIN_ARG_SIZE * (left + 1)),
+            None => return Err(Request::Partial(at + MIN_ARG_SIZE * (left + 1))),
             Some(b'$') => {}
-            Some(other) => {
-                return invalid(&format!("expected '$', got '{}'", char::from(*other)));
-            }
+            Some(other) => return Err(invalid(&format!("expected '$', got '{}'", char::from(*other)))),
         }
         let (length, after) = match number(buffer, at) {
             ParsedNumber::Is(length, after) => (length, after),
             ParsedNumber::Partial => {
-                return Request::Partial((at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1));
+                return Err(Request::Partial((at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1)));
             }
-            ParsedNumber::Long => return invalid("too big bulk count string"),
-            ParsedNumber::Invalid => return invalid("invalid bulk length"),
+            ParsedNumber::Long => return Err(invalid("too big bulk count string")),
+            ParsedNumber::Invalid => return Err(invalid("invalid bulk length")),
         };
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= ARGUMENT) else {
-            return invalid("invalid bulk length");
+            return Err(invalid("invalid bulk length"));
         };
         if !is_authorized && length > MAX_UNAUTHENTICATED_LENGTH {
-            return invalid("unauthenticated bulk length");
+            return Err(invalid("unauthenticated bulk length"));
         }
         let end = after + length + 2;
         if buffer.len() < end {
-            return Request::Partial(end + MIN_ARG_SIZE * left);
+            return Err(Request::Partial(end + MIN_ARG_SIZE * left));
         }
-        args.push(&buffer[after..after + length]);
+        push(&buffer[after..after + length]);
         at = end;
     }
-    Request::Command(args, at)
+    Ok(at)
 }
 
 enum ParsedNumber {
@@ -372,6 +350,7 @@ impl Writer {
         }
     }
 
+    #[inline]
     fn length(&mut self, mark: u8, length: usize) {
         self.head(mark, i64::try_from(length).unwrap_or(i64::MAX));
     }
@@ -500,28 +479,6 @@ mod tests {
         assert_eq!(args(b"\r\n"), [b""; 0]);
         assert_eq!(args(b"*0\r\n"), [b""; 0]);
         assert_eq!(args(b"*-10\r\n"), [b""; 0]);
-    }
-
-    #[test]
-    fn a_similar_command_is_read_as_any_other() {
-        let previous = b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\nab\r\n";
-        let Request::Command(args, _) = parse(previous, true) else { panic!() };
-        for (next, is_similar) in [
-            (&b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r\n*1"[..], true),
-            (b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r", false),
-            (b"*3\r\n$4\r\nSREM\r\n$1\r\nt\r\n$2\r\ncd\r\n", true),
-            (b"*3\r\n$4\r\nSADD\r\n$2\r\nst\r\n$1\r\nc\r\n", false),
-            (b"*4\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r\n", false),
-            (b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$1\r\nc\r\n*1\r\n", false),
-        ] {
-            let similar = parse_similar(previous, &args, next);
-            assert_eq!(similar.is_some(), is_similar, "{}", next.escape_ascii());
-            if let Some(args) = similar {
-                assert_eq!(parse(next, true), Request::Command(args, previous.len()));
-            }
-        }
-        let Request::Command(none, length) = parse(b"*0\r\n", true) else { panic!() };
-        assert_eq!(parse_similar(&b"*0\r\n"[..length], &none, b"*0\r\n"), None);
     }
 
     #[test]
