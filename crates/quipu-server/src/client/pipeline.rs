@@ -160,6 +160,10 @@ impl<'a> CommandBatch<'a> {
             };
             self.ends.push((self.args.len(), length));
             self.names.push(match self.args[begin..] {
+                // `EVAL` and `FCALL` begin with the script and the number of keys.
+                [[b'e' | b'E', b'v' | b'V', ..] | [b'f' | b'F', b'c' | b'C', ..], _, _, key, ..] => {
+                    [key, &[]]
+                }
                 // The score comes before the member.
                 [[b'z' | b'Z', ..], key, .., member] | [_, key, member, ..] => [key, member],
                 [_, key] => [key, &[]],

@@ -13,7 +13,7 @@ use crate::replication::{Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
 /// Maximum number of expired keys removed at a time. They are hidden already, so nobody notices.
-const MAX_EXPIRED: usize = 250;
+const MAX_EXPIRED: usize = 1000;
 
 /// Removes some expired values. Returns true if there may be more.
 pub(crate) fn expire(

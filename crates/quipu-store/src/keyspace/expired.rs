@@ -81,7 +81,7 @@ impl Object {
 
     /// Sets the older values aside if the next value is written after an expiry.
     pub(crate) fn begin(&mut self, dot: Dot, env: Env<'_>) {
-        if self.expiries.next(0) == NEVER {
+        if self.expiries.next(0) > self.expiries.latest(env.history) {
             return;
         }
         let until = self.expiries.last(self.expiries.written(env.history).at(dot));

@@ -88,6 +88,12 @@ impl Expiries {
         self.0.iter()
     }
 
+    /// Reads the last expiry.
+    #[inline]
+    pub(super) fn touch(&self) -> u64 {
+        self.0.last().map_or(0, |expiry| expiry.until)
+    }
+
     /// Returns the expiry, if there is exactly one and it counts.
     #[inline]
     pub(crate) fn only(&self) -> Option<&Expiry> {
@@ -116,11 +122,10 @@ impl Expiries {
 
     /// Returns the last expiry up to `time` that counts, or 0.
     pub(crate) fn last(&self, time: u64) -> u64 {
-        match self.only() {
-            Some(one) if one.until <= time && one.until != NEVER => one.until,
-            Some(_) => 0,
-            None => self.counting().filter(|until| *until <= time).max().unwrap_or(0),
+        if self.0.iter().all(|expiry| expiry.until > time) {
+            return 0;
         }
+        self.counting().filter(|until| *until <= time).max().unwrap_or(0)
     }
 
     /// Returns the expiries that no other one had prolonged before.
@@ -142,7 +147,7 @@ impl Expiries {
     /// after each value stays, too. `has` returns true if a value was written in a range of times. It is only
     /// called for expiries that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
-        if passed == 0 && self.only().is_some() {
+        if passed == 0 && self.0.iter().all(|expiry| expiry.until > 0) {
             return Vec::new();
         }
         let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use super::content::{Content, Short};
 use super::object::Env;
-use super::{Keyspace, NEVER};
+use super::{Keyspace, NEVER, PREFETCHED};
 use crate::causal::{Author, Dot, History};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
@@ -17,9 +17,6 @@ use crate::types::{Change, Target};
 
 /// Number of counters with pending increments among which one is searched.
 const LATEST: usize = 1024;
-
-/// Number of counters that are prefetched at a time before their increments get numbers.
-const PREFETCHED: usize = 32;
 
 impl Keyspace {
     /// Adds to a counter without an object, and returns the sum. Returns `None` if it needs the slow path.

@@ -44,7 +44,7 @@ use uses::Uses;
 /// Maximum expired keys that are counted at a time.
 const MAX_COUNTED: usize = 1000;
 
-/// The number of keys that [`Keyspace::find_cells`] should get at a time.
+/// The number of keys that are prefetched at a time.
 pub const PREFETCHED: usize = 32;
 
 /// The number of keys at one place.
@@ -199,12 +199,12 @@ impl Keyspace {
         let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
         let mut counts = self.counts;
         let mut expired = 0;
-        for next in due.by_ref().take(max) {
+        for next in self.prefetching(due.by_ref().take(max)) {
             if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
                 counts[usize::from(place_of(name))].hidden += 1;
                 expired += 1;
             }
-            last = *next;
+            last = next;
         }
         self.counted = if due.next().is_some() { last } else { end };
         self.counts = counts;
@@ -258,26 +258,48 @@ impl Keyspace {
     }
 
     /// Prefetches the keys of the next commands or changes, each with the field or member that it may name.
+    pub fn find_cells(&mut self, names: &[[&[u8]; 2]]) {
+        self.table.find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
+        if names.len() > 1 {
+            self.prefetch(&self.ahead, names);
+        }
+    }
+
+    /// Loads the content at some cells into the cache, and the members in `names`, if any.
     ///
     /// Reaching a value takes several dependent reads of memory. Each loop makes one of them for all keys, so
     /// the processor waits for many cache misses at the same time.
-    pub fn find_cells(&mut self, names: &[[&[u8]; 2]]) {
-        self.table.find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
-        if names.len() < 2 {
-            return;
-        }
+    fn prefetch(&self, cells: &[u32], names: &[[&[u8]; 2]]) {
         let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
         let mut parts = SmallVec::<[_; PREFETCHED]>::new();
-        for (cell, [_, member]) in self.ahead.iter().zip(names) {
+        for (index, cell) in cells.iter().enumerate() {
             match self.at(*cell) {
                 None | Some((_, Content::Counter([_]))) => {}
                 Some((_, Content::Object(object))) => objects.push(object),
-                Some((_, part)) => parts.push((part, member)),
+                Some((_, part)) => parts.extend(names.get(index).map(|[_, member]| (part, member))),
             }
         }
         black_box(objects.iter().fold(false, |all, object| all ^ object.touch()));
-        black_box(objects.iter().fold(0, |all, object| all ^ object.scalar.touch()));
+        black_box(
+            objects.iter().fold(0, |all, object| all ^ object.scalar.touch() ^ object.expiries.touch()),
+        );
         black_box(parts.iter().fold(0, |all, (part, member)| all ^ part.touch(member)));
+    }
+
+    /// Returns the entries of an index of expiries, and prefetches their keys in batches.
+    fn prefetching<'a>(
+        &'a self,
+        mut entries: impl Iterator<Item = &'a (u64, u32)>,
+    ) -> impl Iterator<Item = (u64, u32)> {
+        let batches = std::iter::from_fn(move || {
+            let batch: SmallVec<[(u64, u32); PREFETCHED]> =
+                entries.by_ref().take(PREFETCHED).copied().collect();
+            let cells: SmallVec<[u32; PREFETCHED]> = batch.iter().map(|(_, cell)| *cell).collect();
+            self.table.prefetch(cells.iter().copied());
+            self.prefetch(&cells, &[]);
+            (!batch.is_empty()).then_some(batch)
+        });
+        batches.flatten()
     }
 
     /// Expects the key of the command at `index` in the latest call of [`Keyspace::find_cells`].
@@ -544,9 +566,9 @@ impl Keyspace {
     ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
         let list = if list == 0 { &self.expiries } else { &self.mixed };
         let places = list.range((Bound::Excluded(after), Bound::Unbounded));
-        places.take_while(move |(expiry, _)| *expiry <= until).filter_map(|place| {
+        self.prefetching(places.take_while(move |(expiry, _)| *expiry <= until)).filter_map(|place| {
             let (name, content) = self.at(place.1)?;
-            Some((*place, name, content.object()?))
+            Some((place, name, content.object()?))
         })
     }
 

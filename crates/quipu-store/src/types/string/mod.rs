@@ -165,10 +165,11 @@ impl Scalar {
         self.only_write().is_some() || self.has_sums() || self.present().next().is_some() || has_bits()
     }
 
-    /// Reads the first byte of the written value.
+    /// Reads the first byte of the written value, and the first increments.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
-        self.write.as_ref().and_then(|write| write.value.bytes().first()).map_or(0, |byte| (*byte).into())
+        let byte = self.write.as_ref().and_then(|write| write.value.bytes().first());
+        byte.map_or(0, |byte| (*byte).into()) ^ self.increments().first().map_or(0, |sum| sum.first)
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
