@@ -11,6 +11,9 @@ use serde_bytes::ByteBuf;
 const PLACES: u32 = 17;
 const ONE: i128 = 10_i128.pow(PLACES);
 
+/// Multiples of this, such as prices, are converted to and from doubles without a text in between.
+const MILLIONTH: i128 = ONE / 1_000_000;
+
 /// The number that makes 1 of 5^17, in arithmetic modulo 2^64.
 const INVERSE: u64 = inverse(5_u64.pow(PLACES));
 
@@ -132,6 +135,10 @@ impl Number {
             #[expect(clippy::cast_precision_loss, reason = "the nearest double is wanted")]
             return integer as f64;
         }
+        if let Some(millionths) = self.units().and_then(millionths) {
+            // Both operands are exact, so the quotient is rounded once.
+            return millionths / 1e6;
+        }
         let float = self.to_string().parse::<f64>().unwrap_or(0.0);
         float.clamp(f64::MIN, f64::MAX)
     }
@@ -142,6 +149,12 @@ impl Number {
         if float.fract() == 0.0 && float.abs() < 1e15 {
             #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
             return Some(Self::from(float as i64));
+        }
+        // A decimal with at most 15 digits is the shortest one for its double.
+        let millionths = (float * 1e6).round();
+        if millionths.abs() < 1e15 && millionths / 1e6 == float {
+            #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
+            return Some(Self::of(i128::from(millionths as i64) * MILLIONTH));
         }
         Self::parse(format!("{float:e}").as_bytes()).filter(|number| number.to_float() == float)
     }
@@ -210,6 +223,13 @@ impl Number {
             Units::Large(units) => (**units).clone(),
         }
     }
+}
+
+/// Returns a number of units in millionths, if a double holds that exactly.
+#[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
+fn millionths(units: i128) -> Option<f64> {
+    let count = i64::try_from(units / MILLIONTH).ok()?;
+    (i128::from(count) * MILLIONTH == units && count.unsigned_abs() < 1 << 53).then_some(count as f64)
 }
 
 /// Splits a number into its integer and fractional digits, and the exponent, which follows one of `markers`.
@@ -342,6 +362,17 @@ mod tests {
 
     fn number(text: &str) -> Number {
         Number::parse(text.as_bytes()).unwrap_or_else(|| panic!("{text} is a number"))
+    }
+
+    #[test]
+    fn decimals_are_converted_to_and_from_doubles_as_their_texts_are() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..5000 {
+            let text = format!("{}e-{}", rng.i64(..) >> rng.u32(..64), rng.u8(..9));
+            let float: f64 = text.parse().unwrap();
+            assert_eq!(number(&text).to_float().to_bits(), float.to_bits(), "{text}");
+            assert_eq!(Number::of_float(float), Some(number(&format!("{float:e}"))), "{text}");
+        }
     }
 
     #[test]

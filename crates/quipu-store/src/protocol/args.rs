@@ -76,16 +76,22 @@ pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
 
 /// Parses a number as Redis does. Numbers that are too large or too small for a double are errors.
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
+    // Most scores are integers. Up to 15 digits, each has an exact double.
+    if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
+        let integer = text.iter().fold(0, |integer, digit| 10 * integer + i64::from(digit - b'0'));
+        #[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
+        return Some(integer as f64);
+    }
     let text = std::str::from_utf8(text).ok()?;
     let Ok(number) = text.parse::<f64>() else {
         let hexadecimal = text.contains(['x', 'X']).then_some(text)?;
         return Some(Number::parse(hexadecimal.as_bytes())?.to_float());
     };
-    let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+    let mantissa = || text.split(['e', 'E']).next().unwrap_or_default();
     let is_out = if number.is_infinite() {
         text.contains(|digit: char| digit.is_ascii_digit())
     } else {
-        number == 0.0 && mantissa.contains(|digit: char| ('1'..='9').contains(&digit))
+        number == 0.0 && mantissa().contains(|digit: char| ('1'..='9').contains(&digit))
     };
     (!number.is_nan() && !is_out).then_some(number)
 }

@@ -1,12 +1,13 @@
 //! The arguments, replies and errors of all commands. The bytes of RESP are the host's job.
 //!
-//! - `args.rs`: options, numbers and times. `glob.rs`: patterns.
+//! - `args.rs`: options, numbers and times. `glob.rs`: patterns. `double.rs`: scores as text.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
 //!
 //! Imports: `collections`, `number`.
 
 mod args;
+mod double;
 mod error;
 mod glob;
 mod output;
@@ -19,9 +20,9 @@ pub(crate) use args::{
     integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count, saturating,
     seconds, unlimited, unsigned,
 };
+pub(crate) use double::text_of;
 pub(crate) use error::{ErrorReply, Result};
 pub use glob::fits;
-pub(crate) use output::text_of;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 pub(crate) use random::{Random, distinct_indexes};
 pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map};

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::double::{as_integer, text_of};
+
 /// Receives a reply part by part. The parts have the types of RESP3, and a host encodes them in its protocol.
 ///
 /// `array` and `set` are followed by as many parts as announced, `map` by twice as many.
@@ -20,7 +22,10 @@ pub trait Output {
     }
     /// A number of a sorted set.
     fn double(&mut self, value: f64) {
-        self.number(&text_of(value));
+        match as_integer(value) {
+            Some(integer) => self.number(itoa::Buffer::new().format(integer)),
+            None => self.number(&text_of(value)),
+        }
     }
     /// A boolean. In RESP2 it is 0 or 1.
     fn boolean(&mut self, value: bool) {
@@ -64,16 +69,6 @@ pub trait Output {
         for line in lines {
             self.status(line);
         }
-    }
-}
-
-/// Returns a number as Redis 7.0 writes it: with 17 digits, if it has so many.
-pub(crate) fn text_of(value: f64) -> String {
-    #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
-    if value.fract() == 0.0 && value.abs() < 1e17 && (value != 0.0 || value.is_sign_positive()) {
-        (value as i64).to_string()
-    } else {
-        quipu_lua::general(value, 17, false)
     }
 }
 
