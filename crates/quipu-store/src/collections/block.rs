@@ -91,6 +91,12 @@ impl<V: Packed> Block<V> {
         self.bytes.len()
     }
 
+    /// Reads the first and the last byte, so that a short block is cached. The result depends on them.
+    #[inline]
+    pub(crate) fn touch(&self) -> u64 {
+        if let [first, .., last] = self.bytes[..] { (first ^ last).into() } else { 0 }
+    }
+
     /// Returns the approximate size in a snapshot of the store, in bytes.
     pub(crate) fn snapshot_size(&self) -> usize {
         self.size() + OVERHEAD * self.entries().count()

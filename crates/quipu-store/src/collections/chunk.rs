@@ -54,6 +54,9 @@ const LONG: u8 = 31;
 /// Size of a chunk from which on it gets more memory than it needs when it grows, in bytes.
 const SMALL: usize = 512;
 
+/// The size of a position that is no difference, with the form and a length, in bytes. Few are longer.
+const POSITION: usize = 32;
+
 /// An element of a chunk.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element<'a, S> {
@@ -85,6 +88,13 @@ pub(crate) struct Write<'a> {
     #[serde(borrow)]
     pub(crate) value: &'a Bytes,
     pub(crate) dot: Dot,
+}
+
+/// The result of [`Element::filtered`].
+pub(super) enum Filtered<S> {
+    Unchanged,
+    /// The element with the remaining values, if there are any.
+    Replaced(Option<Element<'static, S>>),
 }
 
 impl<'a, S: SimplePosition> Element<'a, S> {
@@ -119,6 +129,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
+    #[inline]
     pub(crate) fn position(&self) -> S::Position {
         match self {
             Self::Simple { at, .. } => (*at).into(),
@@ -126,6 +137,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
+    #[inline]
     pub(crate) fn has_value(&self, wanted: &[u8]) -> bool {
         match self {
             Self::Simple { value, .. } => *value == wanted,
@@ -133,21 +145,39 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
+    #[inline]
     pub(crate) fn compare(&self, position: &S::Position) -> Ordering {
         match self {
             Self::Simple { at, .. } => at.compare(position),
-            Self::General(_) => self.position().cmp(position),
+            Self::General(general) => compare_general::<S>(general, position),
+        }
+    }
+
+    /// Removes the values for which `keeps` is false.
+    #[inline]
+    pub(super) fn filtered(&self, keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool) -> Filtered<S> {
+        match *self {
+            Self::Simple { incarnation, at, value } => {
+                let stays = keeps(&at.into(), simple_write(incarnation, at, value));
+                if stays { Filtered::Unchanged } else { Filtered::Replaced(None) }
+            }
+            Self::General(ref general) => {
+                let GeneralElement { at, visible, others: mut writes } = decode::<S>(general);
+                writes.insert(0, visible);
+                let count = writes.len();
+                writes.retain(|write| keeps(&at, *write));
+                if writes.len() == count {
+                    return Filtered::Unchanged;
+                }
+                Filtered::Replaced(Element::of_several(at, writes))
+            }
         }
     }
 
     /// Returns all values.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
         let (visible, others) = match self {
-            Self::Simple { incarnation, at, value } => {
-                let (number, time) = at.change();
-                let dot = Dot::new(*incarnation, number.clamp(1, Dot::PENDING));
-                (Write { time, value: Bytes::new(value), dot }, Vec::new())
-            }
+            Self::Simple { incarnation, at, value } => (simple_write(*incarnation, *at, value), Vec::new()),
             Self::General(general) => {
                 let GeneralElement { visible, others, .. } = decode::<S>(general);
                 (visible, others)
@@ -169,6 +199,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
     }
 
     /// Returns the value that readers see, if the element is a part of a chunk.
+    #[inline]
     pub(crate) fn value(self) -> &'a [u8] {
         match self {
             Self::Simple { value, .. } => value,
@@ -191,25 +222,113 @@ impl<S: SimplePosition> Element<'static, S> {
     }
 }
 
+#[inline]
+fn simple_write<S: SimplePosition>(incarnation: Incarnation, at: S, value: &[u8]) -> Write<'_> {
+    let (number, time) = at.change();
+    Write { time, value: Bytes::new(value), dot: Dot::new(incarnation, number.clamp(1, Dot::PENDING)) }
+}
+
+#[cold]
 fn decode<S: SimplePosition>(bytes: &[u8]) -> GeneralElement<'_, S::Position> {
     postcard::from_bytes(bytes).expect("chunks contain only valid elements")
 }
 
+#[cold]
+fn compare_general<S: SimplePosition>(bytes: &[u8], position: &S::Position) -> Ordering {
+    decode::<S>(bytes).at.cmp(position)
+}
+
+/// A place in a chunk at which decoding can resume. It stays valid until an element before it changes.
+#[derive(Clone, Copy)]
+pub(super) struct ChunkCursor<S: SimplePosition> {
+    /// The number of elements before the place.
+    pub(super) index: usize,
+    /// The number of bytes before the place.
+    offset: usize,
+    /// The state to which the next element is compared.
+    pub(super) last: S::Last,
+}
+
+impl<S: SimplePosition> ChunkCursor<S> {
+    /// Returns the place before the first element.
+    pub(super) fn start() -> Self {
+        Self { index: 0, offset: 0, last: S::Last::default() }
+    }
+
+    /// Returns the place `count` elements further, or the end of the chunk.
+    pub(super) fn advanced(self, chunk: &[u8], count: usize) -> Self {
+        let mut elements = Elements::at(chunk, self);
+        for _ in 0..count {
+            if elements.decode().is_none() {
+                break;
+            }
+        }
+        elements.cursor()
+    }
+
+    /// Returns the place before the first element that is not before a position, and whether it is at it.
+    pub(super) fn advanced_to(self, chunk: &[u8], position: &S::Position) -> (Self, bool) {
+        let mut elements = Elements::<S>::at(chunk, self);
+        loop {
+            let before = elements.cursor();
+            match elements.decode().map(|element| element.compare(position)) {
+                Some(Ordering::Less) => {}
+                order => return (before, order == Some(Ordering::Equal)),
+            }
+        }
+    }
+}
+
 /// Decodes the elements of a chunk. Ends at invalid bytes.
 #[derive(Clone)]
-pub(crate) struct Elements<'a, S: SimplePosition> {
+pub(super) struct Elements<'a, S: SimplePosition> {
     rest: &'a [u8],
     last: S::Last,
+    /// The number of decoded elements, and the size of the whole chunk.
+    index: usize,
+    size: usize,
 }
 
 impl<'a, S: SimplePosition> Elements<'a, S> {
-    pub(crate) fn new(chunk: &'a [u8]) -> Self {
-        Self { rest: chunk, last: S::Last::default() }
+    #[inline]
+    pub(super) fn new(chunk: &'a [u8]) -> Self {
+        Self::at(chunk, ChunkCursor::start())
     }
 
-    /// Returns what the next element is compared to.
-    pub(crate) const fn end(&self) -> S::Last {
-        self.last
+    #[inline]
+    pub(super) fn at(chunk: &'a [u8], ChunkCursor { index, offset, last }: ChunkCursor<S>) -> Self {
+        Self { rest: chunk.get(offset..).unwrap_or_default(), last, index, size: chunk.len() }
+    }
+
+    /// Returns the place before the next element.
+    #[inline]
+    pub(super) const fn cursor(&self) -> ChunkCursor<S> {
+        ChunkCursor { index: self.index, offset: self.size - self.rest.len(), last: self.last }
+    }
+
+    #[expect(clippy::inline_always, reason = "the loops that skip elements keep the position in registers")]
+    #[inline(always)]
+    fn decode(&mut self) -> Option<Element<'a, S>> {
+        let head = self.rest.split_off_first()?;
+        let form = head & ((1 << FORM_BITS) - 1);
+        let mut length = usize::from(head >> FORM_BITS);
+        if length == usize::from(LONG) {
+            length = length.checked_add(usize::try_from(read(&mut self.rest)?).ok()?)?;
+        }
+        self.index += 1;
+        if form == GENERAL {
+            self.last = S::Last::default();
+            return Some(Element::General(Cow::Borrowed(self.take_bytes(length)?)));
+        }
+        let (incarnation, at) = S::unpack(form, &mut self.last, &mut self.rest)?;
+        Some(Element::Simple { incarnation, at, value: self.take_bytes(length)? })
+    }
+
+    #[inline]
+    fn take_bytes(&mut self, length: usize) -> Option<&'a [u8]> {
+        let bytes;
+        (bytes, self.rest) = self.rest.split_at_checked(length)?;
+        Some(bytes)
     }
 }
 
@@ -218,23 +337,12 @@ impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a, S>> {
-        let head = self.rest.split_off_first()?;
-        let form = head & ((1 << FORM_BITS) - 1);
-        let mut length = usize::from(head >> FORM_BITS);
-        if length == usize::from(LONG) {
-            length = length.checked_add(usize::try_from(read(&mut self.rest)?).ok()?)?;
-        }
-        if form == GENERAL {
-            self.last = S::Last::default();
-            return Some(Element::General(Cow::Borrowed(self.rest.split_off(..length)?)));
-        }
-        let (incarnation, at) = S::unpack(form, &mut self.last, &mut self.rest)?;
-        Some(Element::Simple { incarnation, at, value: self.rest.split_off(..length)? })
+        self.decode()
     }
 }
 
 /// Encodes elements one after the other.
-pub(crate) struct Encoder<S: SimplePosition> {
+pub(super) struct Encoder<S: SimplePosition> {
     pub(crate) bytes: Vec<u8>,
     last: S::Last,
 }
@@ -275,23 +383,29 @@ impl<S: SimplePosition> Encoder<S> {
     }
 }
 
-pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, S>]) {
-    let mut old = Elements::<S>::new(chunk);
-    (0..range.start).for_each(|_| _ = old.next());
-    let from = chunk.len() - old.rest.len();
-    let mut writer = Encoder::after(Vec::new(), old.last);
-    range.clone().for_each(|_| _ = old.next());
+/// Replaces the elements between two places of a chunk.
+pub(super) fn splice<S: SimplePosition>(
+    chunk: &mut Vec<u8>,
+    old: &Range<ChunkCursor<S>>,
+    new: &[Element<'_, S>],
+) {
+    if new.is_empty() && old.end.offset == chunk.len() {
+        return chunk.truncate(old.start.offset);
+    }
+    let size: usize = new.iter().map(Element::size).sum();
+    let mut writer = Encoder::after(Vec::with_capacity(size + 4 * POSITION), old.start.last);
     for element in new {
         writer.add(element);
     }
     // The next positions can be differences to elements that are gone.
-    while old.last != writer.last
-        && let Some(next) = old.next()
+    let mut rest = Elements::at(chunk, old.end);
+    while rest.last != writer.last
+        && let Some(next) = rest.next()
     {
         writer.add(&next);
     }
-    let until = chunk.len() - old.rest.len();
-    overwrite(chunk, from..until, &writer.bytes);
+    let end = rest.cursor().offset;
+    overwrite(chunk, old.start.offset..end, &writer.bytes);
 }
 
 fn overwrite(bytes: &mut Vec<u8>, range: Range<usize>, new: &[u8]) {
@@ -314,6 +428,11 @@ fn overwrite(bytes: &mut Vec<u8>, range: Range<usize>, new: &[u8]) {
 mod tests {
     use super::*;
     use crate::types::list::position::Step;
+
+    fn replace(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, Step>]) {
+        let [start, end] = [range.start, range.end].map(|index| ChunkCursor::start().advanced(chunk, index));
+        splice(chunk, &(start..end), new);
+    }
 
     fn elements(rng: &mut fastrand::Rng, count: usize) -> Vec<Element<'static, Step>> {
         let mut step = Step { time: -9, author: 1, number: 1, index: 0 };

@@ -3,7 +3,7 @@
 //! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
-//! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding.
+//! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
 //! - `order.rs`: the order of a large sorted set.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 //!
@@ -12,6 +12,7 @@
 pub(crate) mod block;
 mod cells;
 pub(crate) mod chunk;
+mod chunk_list;
 mod container;
 mod either;
 mod index;

@@ -6,16 +6,17 @@
 //! A small sequence is one chunk. In a large one, both ends are found at once, a position in O(log n), and an
 //! index by counting the elements of all chunks before it.
 
-use std::collections::VecDeque;
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
-use super::block::{BYTES, ENTRIES, OVERHEAD};
-use super::chunk::{Element, Elements, Encoder, SimplePosition, Write, replace};
+use super::block::{ENTRIES, OVERHEAD};
+use super::chunk::{ChunkCursor, Element, Elements, Filtered, SimplePosition, Write, splice};
+use super::chunk_list::{ChunkList, has_room};
 use super::container::Container;
 use super::lazy_free::LARGE;
-use super::slab::Slab;
 use crate::causal::{Dot, History, Sides};
 
 #[derive(Clone)]
@@ -31,27 +32,60 @@ impl<S: SimplePosition> Default for Sequence<S> {
     }
 }
 
+/// The elements of a sequence from some place on.
+pub(crate) struct Walk<'a, S: SimplePosition> {
+    sequence: &'a Sequence<S>,
+    chunk: usize,
+    /// The rest of that chunk.
+    elements: Elements<'a, S>,
+}
+
+impl<'a, S: SimplePosition> Iterator for Walk<'a, S> {
+    type Item = Element<'a, S>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Element<'a, S>> {
+        loop {
+            if let Some(element) = self.elements.next() {
+                return Some(element);
+            }
+            self.chunk += 1;
+            if self.chunk >= self.sequence.chunks() {
+                return None;
+            }
+            self.elements = Elements::new(self.sequence.chunk(self.chunk));
+        }
+    }
+}
+
 /// Reading.
 impl<S: SimplePosition> Sequence<S> {
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Small(chunk) => Elements::<S>::new(chunk).count(),
-            Self::Large(large) => large.len,
+            Self::Small(chunk) => ChunkCursor::<S>::start().advanced(chunk, usize::MAX).index,
+            Self::Large(large) => large.len(),
         }
     }
 
-    pub(crate) fn elements(&self, from: usize) -> impl Iterator<Item = Element<'_, S>> {
-        let (chunk, before) = self.chunk_with(from);
-        self.elements_in(chunk..self.chunks()).skip(from - before)
+    /// Returns the elements from an index on.
+    pub(crate) fn elements(&self, from: usize) -> Walk<'_, S> {
+        let (chunk, cursor) = match self {
+            _ if from == 0 => (0, ChunkCursor::start()),
+            Self::Small(chunk) => (0, ChunkCursor::start().advanced(chunk, from)),
+            Self::Large(large) => large.find_index(from),
+        };
+        self.walk(chunk, cursor)
     }
 
-    pub(crate) fn from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
-        self.seek(move |element| element.compare(&position).is_lt())
+    /// Returns the elements from a position on.
+    pub(crate) fn from(&self, position: &S::Position) -> Walk<'_, S> {
+        let (chunk, cursor, _) = self.find(position);
+        self.walk(chunk, cursor)
     }
 
     pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
-        let element = self.seek(|element| element.compare(position).is_lt()).next();
-        element.filter(|element| element.compare(position).is_eq())
+        let (chunk, cursor, is_there) = self.find(position);
+        if is_there { self.walk(chunk, cursor).next() } else { None }
     }
 
     /// Returns the elements from the first one for which `is_before` is false.
@@ -59,115 +93,89 @@ impl<S: SimplePosition> Sequence<S> {
         &self,
         is_before: impl Fn(&Element<'_, S>) -> bool,
     ) -> impl Iterator<Item = Element<'_, S>> {
-        self.elements_in(self.chunk_by(&is_before)..self.chunks()).skip_while(is_before)
+        let chunk = if let Self::Large(large) = self { large.chunk_by(&is_before) } else { 0 };
+        self.walk(chunk, ChunkCursor::start()).skip_while(is_before)
+    }
+
+    /// Returns all elements, beginning with the last one.
+    pub(crate) fn back(&self) -> impl Iterator<Item = Element<'_, S>> {
+        self.back_from_chunk(self.chunks().saturating_sub(1))
     }
 
     /// Returns the elements up to a position, beginning with the last one.
     pub(crate) fn back_from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
-        let elements = self.elements_back_in(0..self.chunk_of(&position) + 1);
-        elements.skip_while(move |element| element.compare(&position).is_gt())
+        let chunk = if let Self::Large(large) = self { large.chunk_of(&position) } else { 0 };
+        self.back_from_chunk(chunk).skip_while(move |element| element.compare(&position).is_gt())
     }
 
     /// Returns the number of elements from one position up to another, exclusive, but at most `max`.
     pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
-        let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
+        let ((first, start, _), (last, end, _)) = (self.find(from), self.find(until));
+        let mut count = end.index;
         if let Self::Large(large) = self {
-            for (_, len) in large.order.iter().take(last).skip(first) {
+            for len in large.lengths().take(last).skip(first) {
                 count += len;
-                if count.saturating_sub(before) >= max {
+                if count.saturating_sub(start.index) >= max {
                     break;
                 }
             }
         }
-        count.saturating_sub(before).min(max)
+        count.saturating_sub(start.index).min(max)
     }
 
+    /// Returns the position of the last element.
     pub(crate) fn last(&self) -> Option<S::Position> {
         if let Self::Large(large) = self
-            && let Some((last, _)) = large.last
+            && let Some(last) = large.cached_last()
         {
             return Some(last.into());
         }
-        let last = Elements::<S>::new(self.chunk(self.chunks().saturating_sub(1))).last();
-        last.map(|last| last.position())
+        self.last_element().map(|last| last.position())
     }
 
-    pub(crate) fn elements_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
-        chunks.flat_map(|chunk| Elements::new(self.chunk(chunk)))
+    pub(crate) fn last_element(&self) -> Option<Element<'_, S>> {
+        match self {
+            Self::Small(chunk) => Elements::new(chunk).last(),
+            Self::Large(large) => self.elements(large.len().checked_sub(1)?).next(),
+        }
     }
 
-    pub(crate) fn elements_back_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
-        chunks.rev().flat_map(|chunk| Elements::new(self.chunk(chunk)).collect::<Vec<_>>().into_iter().rev())
+    fn back_from_chunk(&self, last: usize) -> impl Iterator<Item = Element<'_, S>> {
+        (0..=last).rev().flat_map(|chunk| {
+            let mut elements = Vec::with_capacity(ENTRIES);
+            elements.extend(Elements::new(self.chunk(chunk)));
+            elements.into_iter().rev()
+        })
     }
 
-    pub(crate) fn chunks(&self) -> usize {
+    #[inline]
+    fn walk(&self, chunk: usize, cursor: ChunkCursor<S>) -> Walk<'_, S> {
+        Walk { sequence: self, chunk, elements: Elements::at(self.chunk(chunk), cursor) }
+    }
+
+    fn chunks(&self) -> usize {
         match self {
             Self::Small(_) => 1,
-            Self::Large(large) => large.order.len(),
+            Self::Large(large) => large.chunks(),
         }
     }
 
-    pub(crate) fn chunk(&self, at: usize) -> &[u8] {
+    fn chunk(&self, at: usize) -> &[u8] {
         match self {
             Self::Small(chunk) => chunk,
-            Self::Large(large) => {
-                let chunk = large.order.get(at).and_then(|(cell, _)| large.cells.get(*cell));
-                chunk.map_or(&[], Vec::as_slice)
-            }
+            Self::Large(large) => large.chunk(at),
         }
-    }
-
-    /// Returns the chunk that has the element at an index, and the number of elements before this chunk.
-    fn chunk_with(&self, index: usize) -> (usize, usize) {
-        let Self::Large(large) = self else { return (0, 0) };
-        let (mut chunk, mut before) = (0, 0);
-        if index < large.len / 2 {
-            while let Some((_, count)) = large.order.get(chunk).filter(|(_, count)| before + count <= index) {
-                (chunk, before) = (chunk + 1, before + count);
-            }
-        } else {
-            (chunk, before) = (large.order.len(), large.len);
-            while before > index {
-                chunk -= 1;
-                before -= large.order[chunk].1;
-            }
-        }
-        (chunk, before)
-    }
-
-    /// Returns the last chunk that begins at a position or before it, or the first one.
-    fn chunk_of(&self, position: &S::Position) -> usize {
-        self.chunk_by(|first| first.compare(position).is_le())
-    }
-
-    /// Returns the last chunk whose first element passes a test, or the first chunk.
-    fn chunk_by(&self, test: impl Fn(&Element<'_, S>) -> bool) -> usize {
-        let Self::Large(large) = self else { return 0 };
-        let passes = |(cell, _): &(u32, usize)| {
-            let first = large.cells.get(*cell).and_then(|chunk| Elements::new(chunk).next());
-            first.is_some_and(|first| test(&first))
-        };
-        // Most changes are at an end.
-        let later = match (large.order.get(1), large.order.back()) {
-            (Some(second), _) if !passes(second) => 1,
-            (_, Some(last)) if passes(last) => large.order.len(),
-            _ => large.order.partition_point(passes),
-        };
-        later.saturating_sub(1)
     }
 
     /// Returns the chunk and the place for a position, and whether there is an element.
-    fn find(&self, position: &S::Position) -> (usize, usize, bool) {
-        let chunk = self.chunk_of(position);
-        let mut place = 0;
-        for element in Elements::<S>::new(self.chunk(chunk)) {
-            let order = element.compare(position);
-            if order.is_ge() {
-                return (chunk, place, order.is_eq());
+    fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
+        match self {
+            Self::Small(chunk) => {
+                let (cursor, is_there) = ChunkCursor::start().advanced_to(chunk, position);
+                (0, cursor, is_there)
             }
-            place += 1;
+            Self::Large(large) => large.find(position),
         }
-        (chunk, place, false)
     }
 }
 
@@ -182,9 +190,12 @@ impl<S: SimplePosition> Sequence<S> {
             {
                 return;
             }
-            let place = self.find(&first.position());
-            if !place.2 && (elements.len() == 1 || self.find(&last.position()) == place) {
-                return self.replace(place.0, &(place.1..place.1), elements);
+            let (chunk, cursor, is_there) = self.find(&first.position());
+            let has_same_place = |(other_chunk, other, is_there): (usize, ChunkCursor<S>, bool)| {
+                (other_chunk, other.index, is_there) == (chunk, cursor.index, false)
+            };
+            if !is_there && (elements.len() == 1 || has_same_place(self.find(&last.position()))) {
+                return self.replace(chunk, &(cursor..cursor), elements);
             }
         }
         for element in elements {
@@ -195,8 +206,9 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Writes a value at a position, in place of those that it replaces.
     pub(crate) fn put(&mut self, at: &S::Position, write: Write<'_>, replaces: impl Fn(Dot) -> bool) {
-        let (chunk, place, is_there) = self.find(at);
-        let old = Elements::<S>::new(self.chunk(chunk)).nth(place).filter(|_| is_there);
+        let (chunk, start, is_there) = self.find(at);
+        let mut elements = Elements::at(self.chunk(chunk), start);
+        let old = if is_there { elements.next() } else { None };
         let writes = old.iter().flat_map(Element::writes);
         let kept: Vec<_> = writes.filter(|old| old.dot != write.dot && !replaces(old.dot)).collect();
         let new = if kept.is_empty() {
@@ -204,7 +216,8 @@ impl<S: SimplePosition> Sequence<S> {
         } else {
             Element::of_several(at.clone(), [&kept[..], &[write]].concat())
         };
-        self.replace(chunk, &(place..place + usize::from(is_there)), new.as_slice());
+        let end = elements.cursor();
+        self.replace(chunk, &(start..end), new.as_slice());
     }
 
     /// Removes the writes in a range of positions for which `keeps` is false.
@@ -213,67 +226,78 @@ impl<S: SimplePosition> Sequence<S> {
         range: Option<(&S::Position, &S::Position)>,
         keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) {
-        if self.is_empty() || range.is_some_and(|(from, until)| from > until) {
+        if self.is_empty() {
             return;
         }
-        let chunks =
-            range.map_or(0..self.chunks(), |(from, until)| self.chunk_of(from)..self.chunk_of(until) + 1);
-        for chunk in chunks.clone() {
-            let mut changes: Vec<(Range<usize>, Option<Element<'static, S>>)> = Vec::new();
-            for (place, element) in Elements::<S>::new(self.chunk(chunk)).enumerate() {
-                if range.is_some_and(|(from, _)| element.compare(from).is_lt()) {
-                    continue;
-                }
-                if range.is_some_and(|(_, until)| element.compare(until).is_gt()) {
-                    break;
-                }
-                let position = element.position();
-                let mut left = Vec::new();
-                let mut count = 0;
-                for write in element.writes() {
-                    count += 1;
-                    if keeps(&position, write) {
-                        left.push(write);
-                    }
-                }
-                match changes.last_mut() {
-                    _ if left.len() == count => {}
-                    Some((places, None)) if left.is_empty() && places.end == place => places.end += 1,
-                    _ => changes.push((place..place + 1, Element::of_several(position, left))),
-                }
-            }
-            for (places, element) in changes.iter().rev() {
-                self.replace_here(chunk, places, element.as_slice());
-            }
+        let (first, mut start, _) = match range {
+            Some((from, _)) => self.find(from),
+            None => (0, ChunkCursor::start(), false),
+        };
+        let until = range.map(|(_, until)| until);
+        let mut chunk = first;
+        while !self.retain_in(chunk, start, until, keeps) && chunk + 1 < self.chunks() {
+            (chunk, start) = (chunk + 1, ChunkCursor::start());
         }
         if let Self::Large(large) = self {
-            large.drop_empty(chunks);
+            large.drop_empty(first..chunk + 1);
         }
     }
 
-    /// Replaces the elements in a range of places of a chunk. If it has no room, other chunks are added.
-    fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
+    /// Does the work of [`Self::retain`] in one chunk. Returns true if it has reached `until`.
+    fn retain_in(
+        &mut self,
+        chunk: usize,
+        mut start: ChunkCursor<S>,
+        until: Option<&S::Position>,
+        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+    ) -> bool {
+        let mut edits = SmallVec::<[(Range<ChunkCursor<S>>, Option<Element<'static, S>>); 1]>::new();
+        let mut elements = Elements::at(self.chunk(chunk), start);
+        let mut is_done = false;
+        while !is_done && let Some(element) = elements.next() {
+            let order = until.map_or(Ordering::Less, |until| element.compare(until));
+            is_done = order.is_ge();
+            let end = elements.cursor();
+            if order.is_le()
+                && let Filtered::Replaced(new) = element.filtered(keeps)
+            {
+                match edits.last_mut() {
+                    Some((run, None)) if new.is_none() && run.end.index == start.index => run.end = end,
+                    _ => edits.push((start..end, new)),
+                }
+            }
+            start = end;
+        }
+        // An edit leaves the cursors before it valid.
+        for (old, new) in edits.iter().rev() {
+            self.replace_here(chunk, old, new.as_slice());
+        }
+        is_done
+    }
+
+    /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
+    fn replace(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
         if let Self::Small(bytes) = self {
-            let count = Elements::<S>::new(bytes).count();
-            if has_room(bytes, count - places.len(), new) {
-                return self.replace_here(chunk, places, new);
+            let count = old.end.advanced(bytes, usize::MAX).index;
+            if has_room(bytes, count - (old.end.index - old.start.index), new) {
+                return self.replace_here(chunk, old, new);
             }
             *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), count).into());
         }
         if let Self::Large(large) = self {
-            large.replace(chunk, places, new);
+            large.replace(chunk, old, new);
         }
     }
 
-    /// Replaces the elements in a range of places of a chunk that has room for the new ones.
-    fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
+    /// Replaces the elements between two places of a chunk that has room for the new ones.
+    fn replace_here(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
         match self {
             Self::Small(bytes) => {
                 let mut chunk = std::mem::take(bytes).into_vec();
-                replace(&mut chunk, places, new);
+                splice(&mut chunk, old, new);
                 *bytes = chunk.into();
             }
-            Self::Large(large) => large.replace_here(chunk, places, new),
+            Self::Large(large) => large.replace_here(chunk, old, new),
         }
     }
 
@@ -294,7 +318,7 @@ impl<S: SimplePosition> Sequence<S> {
     fn cell(&self, cell: u32) -> Option<&[u8]> {
         match self {
             Self::Small(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
-            Self::Large(large) => large.cells.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
+            Self::Large(large) => Some(large.cell(cell)).filter(|chunk| !chunk.is_empty()),
         }
     }
 
@@ -330,7 +354,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
     fn is_empty(&self) -> bool {
         match self {
             Self::Small(chunk) => chunk.is_empty(),
-            Self::Large(large) => large.len == 0,
+            Self::Large(large) => large.len() == 0,
         }
     }
 
@@ -362,19 +386,16 @@ impl<S: SimplePosition> Container for Sequence<S> {
 
     fn compact(&mut self) {
         if let Self::Large(large) = self
-            && let [(cell, count)] = *large.order.make_contiguous()
-            && let Some(chunk) = large.cells.get_mut(cell)
-            && count <= ENTRIES
-            && chunk.len() <= BYTES
+            && let Some(chunk) = large.take_only_chunk()
         {
-            *self = Self::Small(std::mem::take(chunk).into());
+            *self = Self::Small(chunk.into());
         }
     }
 
     fn end(&self) -> usize {
         match self {
             Self::Small(chunk) => usize::from(!chunk.is_empty()),
-            Self::Large(large) => large.cells.end(),
+            Self::Large(large) => large.end(),
         }
     }
 
@@ -391,142 +412,5 @@ impl<S: SimplePosition> Container for Sequence<S> {
         for chunk in snapshot {
             self.add(&Self::renamed(chunk, name));
         }
-    }
-}
-
-/// The chunks of a large list or stream.
-#[derive(Clone)]
-pub(crate) struct ChunkList<S: SimplePosition> {
-    /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
-    cells: Slab<Vec<u8>>,
-    /// The cells of the chunks, each with the number of its elements, in order.
-    order: VecDeque<(u32, usize)>,
-    len: usize,
-    /// The last element, if cached, and what the next one is compared to. Many pushes follow each other.
-    last: Option<(S, S::Last)>,
-}
-
-/// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
-fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool {
-    let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
-    new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
-}
-
-impl<S: SimplePosition> ChunkList<S> {
-    fn of(chunk: Vec<u8>, count: usize) -> Self {
-        let mut large = Self { cells: Slab::default(), order: VecDeque::new(), len: 0, last: None };
-        if count > 0 {
-            large.order.push_back((large.cells.insert(chunk), count));
-            large.len = count;
-        }
-        large
-    }
-
-    fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
-        let Some(&(cell, count)) = self.order.get(chunk) else { return self.insert(chunk, new) };
-        let Some(bytes) = self.cells.get_mut(cell) else { return };
-        if has_room(bytes, count - places.len(), new) {
-            return self.replace_here(chunk, places, new);
-        }
-        if !places.is_empty() {
-            self.replace_here(chunk, places, &[]);
-            self.drop_empty(chunk..chunk + 1);
-            return self.replace(chunk, &(places.start..places.start), new);
-        }
-        bytes.shrink_to_fit();
-        match places.start {
-            0 => self.insert(chunk, new),
-            at if at == count => self.insert(chunk + 1, new),
-            at => {
-                // Further elements often come to the same place.
-                let half = count / 2;
-                self.split(chunk, half);
-                let (chunk, at) = if at > half { (chunk + 1, at - half) } else { (chunk, at) };
-                self.replace(chunk, &(at..at), new);
-            }
-        }
-    }
-
-    /// Adds elements at the end. Returns false if that is not their place, or the last chunk is full.
-    fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
-        let Some((cell, count)) = self.order.back_mut() else { return false };
-        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
-        let last = self.last.or_else(|| {
-            let mut elements = Elements::new(chunk);
-            match elements.by_ref().last() {
-                Some(Element::Simple { at, .. }) => Some((at, elements.end())),
-                _ => None,
-            }
-        });
-        let Some((at, last)) = last.filter(|_| has_room(chunk, *count, elements)) else { return false };
-        if elements[0].compare(&at.into()).is_le() {
-            return false;
-        }
-        let mut writer = Encoder::after(std::mem::take(chunk), last);
-        for element in elements {
-            writer.add(element);
-        }
-        self.last = match elements.last() {
-            Some(Element::Simple { at, .. }) => Some((*at, writer.last())),
-            _ => None,
-        };
-        *chunk = writer.bytes;
-        *count += elements.len();
-        self.len += elements.len();
-        true
-    }
-
-    /// Replaces elements of a chunk. If it becomes empty, [`ChunkList::drop_empty`] must follow.
-    fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
-        self.last = None;
-        let (cell, count) = &mut self.order[chunk];
-        let Some(bytes) = self.cells.get_mut(*cell) else { return };
-        *count = *count + new.len() - places.len();
-        self.len = self.len + new.len() - places.len();
-        if *count == 0 {
-            self.cells.take(*cell);
-        } else {
-            replace(bytes, places, new);
-        }
-    }
-
-    /// Drops the empty ones of some chunks. This takes constant time for each at the ends of the list.
-    fn drop_empty(&mut self, chunks: Range<usize>) {
-        if self.order.range(chunks.clone()).any(|(_, count)| *count == 0) {
-            let left: Vec<_> = self.order.drain(chunks.clone()).filter(|(_, count)| *count > 0).collect();
-            left.into_iter().rev().for_each(|chunk| self.order.insert(chunks.start, chunk));
-        }
-    }
-
-    /// Inserts chunks of these elements before a chunk.
-    fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
-        self.last = None;
-        let mut writer = Encoder::new();
-        let mut count = 0;
-        for (at, element) in elements.iter().enumerate() {
-            writer.add(element);
-            count += 1;
-            let next = elements.get(at + 1..at + 2);
-            if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
-                let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
-                bytes.shrink_to_fit();
-                self.order.insert(chunk, (self.cells.insert(bytes), count));
-                (chunk, count) = (chunk + 1, 0);
-            }
-        }
-        self.len += elements.len();
-    }
-
-    /// Moves the elements of a chunk from a place on to a chunk of their own.
-    fn split(&mut self, chunk: usize, at: usize) {
-        let (cell, count) = self.order[chunk];
-        let Some(bytes) = self.cells.get_mut(cell) else { return };
-        let mut writer = Encoder::new();
-        Elements::<S>::new(bytes).skip(at).for_each(|element| writer.add(&element));
-        replace::<S>(bytes, &(at..count), &[]);
-        bytes.shrink_to_fit();
-        writer.bytes.shrink_to_fit();
-        self.order[chunk].1 = at;
-        self.order.insert(chunk + 1, (self.cells.insert_above(cell, writer.bytes), count - at));
     }
 }

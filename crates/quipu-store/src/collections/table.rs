@@ -97,6 +97,14 @@ impl<V> Table<V> {
         }
     }
 
+    /// Reads the entry that most likely has a name, so that it is cached. The result depends on it.
+    #[inline]
+    pub(crate) fn touch(&self, name: &[u8]) -> u64 {
+        let entry =
+            self.index.find(self.hasher.hash_one(name), |_| true).and_then(|cell| self.entries.get(cell));
+        entry.is_some_and(Option::is_some).into()
+    }
+
     #[inline]
     pub(crate) fn is_at(&self, cell: u32, name: &[u8]) -> bool {
         self.at(cell).is_some_and(|(other, _)| other == name)
@@ -104,7 +112,7 @@ impl<V> Table<V> {
 
     #[inline]
     pub(crate) fn get(&self, name: &[u8]) -> Option<&V> {
-        self.find(name).and_then(|cell| self.at(cell)).map(|(_, value)| value)
+        self.value_at(self.find(name)?)
     }
 
     #[inline]
@@ -113,9 +121,15 @@ impl<V> Table<V> {
         Some((self.long.get(name), value))
     }
 
+    /// Returns the value at a cell without its name.
+    #[inline]
+    pub(crate) fn value_at(&self, cell: u32) -> Option<&V> {
+        self.entries.get(cell)?.as_ref().map(|(_, value)| value)
+    }
+
     #[inline]
     pub(crate) fn at_mut(&mut self, cell: u32) -> Option<&mut V> {
-        self.entry_mut(cell).map(|(_, value)| value)
+        self.entries.get_mut(cell)?.as_mut().map(|(_, value)| value)
     }
 
     #[inline]

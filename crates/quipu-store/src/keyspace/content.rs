@@ -333,8 +333,12 @@ impl<'a> Content<'a> {
     pub(crate) fn touch(self, name: &[u8]) -> u64 {
         match self {
             Self::Object(object) => object.expiry() ^ object.scalar.touch(),
-            Self::Hash(fields) => fields.table().and_then(|table| table.get(name)).map_or(0, Scalar::touch),
-            Self::Set(members) => members.table().and_then(|table| table.find(name)).map_or(0, u64::from),
+            Self::Hash(fields) => match fields.table() {
+                Some(table) => table.get(name).map_or(0, Scalar::touch),
+                None => fields.touch(name),
+            },
+            Self::Set(members) => members.touch(name),
+            Self::SortedSet(scores) => scores.touch(name),
             _ => 0,
         }
     }

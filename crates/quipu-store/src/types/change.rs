@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::{AnyChange, Kind};
+use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::RESERVED;
 use crate::format::OLDEST;
@@ -46,14 +46,14 @@ pub(crate) enum Change<'a> {
     /// Adds members to a set.
     Add {
         key: &'a Bytes,
-        #[serde(borrow)]
-        members: Vec<&'a Bytes>,
+        #[serde(borrow, deserialize_with = "super::small_vec")]
+        members: Few<&'a Bytes>,
     },
     /// Removes members from a set.
     Remove {
         key: &'a Bytes,
-        #[serde(borrow)]
-        members: Vec<&'a Bytes>,
+        #[serde(borrow, deserialize_with = "super::small_vec")]
+        members: Few<&'a Bytes>,
     },
     /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
     Expire { key: &'a Bytes, expiry: u64 },
@@ -269,6 +269,16 @@ impl Change<'_> {
             | Self::Fold { at, .. } => at.field.map(|field| &field[..]),
             _ => None,
         }
+    }
+
+    /// Returns the field, or the first member of a set or sorted set, for a prefetch. Empty if there is none.
+    pub(crate) fn member(&self) -> &[u8] {
+        match self {
+            Self::Add { members, .. } | Self::Remove { members, .. } => members.first().map(|name| &name[..]),
+            Self::Part { change: AnyChange::SortedSet(change), .. } => change.member(),
+            _ => self.field(),
+        }
+        .unwrap_or_default()
     }
 
     /// Returns the type that the change is for, if it leaves all other content of the key as it is.

@@ -27,8 +27,13 @@ pub(crate) mod string;
 pub(crate) mod tests;
 pub(crate) mod zset;
 
+use std::fmt;
+use std::marker::PhantomData;
+
 use quipu_rdb::{mark, put_number, put_text};
+use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
@@ -79,6 +84,14 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
     values
 }
 
+/// Returns names in order and without duplicates.
+#[inline]
+fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
+    let mut all = Few::new();
+    names.for_each(|name| all.push(name));
+    if all.len() > 1 { distinct(all.into_vec()).into() } else { all }
+}
+
 /// Returns the estimated size of `len` entries, from the sizes of some of them.
 fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
     let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| (samples + 1, sum + size as u128));
@@ -106,9 +119,39 @@ fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> 
         && first <= other_last.number()
 }
 
-/// Decodes a `SmallVec` by way of a `Vec`, because it would reserve as much memory as damaged bytes announce.
-fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<SmallVec<[T; 1]>, D::Error> {
-    Vec::deserialize(input).map(|items| items.into_iter().collect())
+/// A list that most often has one item, and then needs no allocation. It is encoded like a `Vec`.
+pub(crate) type Few<T> = SmallVec<[T; 1]>;
+
+/// Returns names or values in the form in which changes hold them.
+#[inline]
+fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
+    match texts {
+        [one] => Few::from_buf([Bytes::new(one)]),
+        _ => Few::from_vec(texts.iter().map(|text| Bytes::new(text)).collect()),
+    }
+}
+
+/// Decodes a [`Few`]. Its own decoder would reserve as much memory as damaged bytes announce.
+fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<Few<T>, D::Error> {
+    struct FewVisitor<T>(PhantomData<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for FewVisitor<T> {
+        type Value = Few<T>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a sequence")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Few<T>, A::Error> {
+            let mut items = Few::new();
+            while let Some(item) = input.next_element()? {
+                items.push(item);
+            }
+            Ok(items)
+        }
+    }
+
+    input.deserialize_seq(FewVisitor(PhantomData))
 }
 
 /// The circumstances in which a change is applied.

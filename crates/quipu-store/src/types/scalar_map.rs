@@ -69,6 +69,15 @@ impl<T: ScalarTable> ScalarMap<T> {
         if let Self::Large(large) = self { Some(large.table()) } else { None }
     }
 
+    /// Reads the memory that most commands on a name need. The result depends on it.
+    #[inline]
+    pub(crate) fn touch(&self, name: &[u8]) -> u64 {
+        match self {
+            Self::Small(block) => block.touch(),
+            Self::Large(large) => large.table().touch(name),
+        }
+    }
+
     /// Returns the number of scalars that have a value.
     pub(crate) fn len(&self) -> usize {
         match self {

@@ -70,13 +70,13 @@ pub(crate) fn hget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn hmget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    store.part::<Fields>(args[0])?;
+    let fields = store.part::<Fields>(args[0])?;
     out.array(args.len() - 1);
     for field in &args[1..] {
         if out.is_full() {
             break;
         }
-        store.field(args[0], field)?.and_then(|visible| visible.to_bytes()).write_to(out);
+        fields.and_then(|fields| fields.visible(field, &store.history).to_bytes()).write_to(out);
     }
     Ok(())
 }
@@ -104,9 +104,10 @@ pub(crate) fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<impl Iterator<It
 }
 
 pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let pairs: Vec<_> = pairs(store, args[0])?.collect();
-    out.map(pairs.len());
-    for (field, value) in pairs {
+    let empty = Fields::default();
+    let fields = store.part::<Fields>(args[0])?.unwrap_or(&empty);
+    out.map(fields.len());
+    for (field, value) in fields.pairs(&store.history) {
         out.bulk(field);
         out.bulk(&value);
     }

@@ -55,7 +55,9 @@ impl Fields {
     #[inline]
     pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
         match self {
-            Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| packed::visible(&entry)),
+            Self::Small(block) => {
+                block.find(field).map_or(Visible::Nothing, |entry| packed::visible(entry.form, entry.value))
+            }
             Self::Large(large) => {
                 let is_hidden = |scalar| {
                     large
@@ -107,24 +109,24 @@ impl Fields {
 
     /// The fields that have a value, with the values that readers see.
     pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
-        let all = match self {
+        match self {
             Self::Small(block) => {
-                Either::Small(block.entries().map(|entry| (entry.name, packed::visible(&entry))))
+                Either::Small(block.parts().map(|(name, form, value)| (name, packed::text(form, value))))
             }
-            Self::Large(large) => {
-                let fields = large.alive.from(0).filter_map(|cell| large.table.at(cell));
-                Either::Large(fields.map(|(name, scalar)| (name, scalar.visible(history))))
-            }
-        };
-        all.filter_map(|(name, visible)| Some((name, visible.to_bytes()?)))
+            Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
+                let (name, scalar) = large.table.at(cell)?;
+                Some((name, scalar.visible(history).to_bytes()?))
+            })),
+        }
     }
 
     /// Returns a field and its value by its index in [`Self::pairs`].
     pub(crate) fn nth(&self, index: usize, history: &History) -> Option<(&[u8], Cow<'_, [u8]>)> {
         let (name, visible) = match self {
-            Self::Small(block) => {
-                block.entries().nth(index).map(|entry| (entry.name, packed::visible(&entry)))?
-            }
+            Self::Small(block) => block
+                .entries()
+                .nth(index)
+                .map(|entry| (entry.name, packed::visible(entry.form, entry.value)))?,
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
                 (name, scalar.visible(history))

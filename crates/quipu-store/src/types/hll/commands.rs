@@ -43,8 +43,12 @@ fn open_hll(store: &mut Store, key: &[u8]) -> Result {
 }
 
 pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    open_hll(store, args[0])?;
-    let known = store.part::<HllShares>(args[0])?;
+    let known = if let Ok(known) = store.part::<HllShares>(args[0]) {
+        known
+    } else {
+        open_hll(store, args[0])?;
+        store.part(args[0])?
+    };
     // With the hash of Redis, an HLL can move there and back while elements are added.
     let is_earlier = store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
     let mut registers = Hll::default();
@@ -80,7 +84,11 @@ fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {
 }
 
 pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, usize::try_from(union(store, args)?.value()).unwrap_or(usize::MAX))
+    let count = match args {
+        [key] if let Ok(Some(hll)) = store.part::<HllShares>(key) => hll.count(),
+        _ => union(store, args)?.value(),
+    };
+    reply(out, usize::try_from(count).unwrap_or(usize::MAX))
 }
 
 pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

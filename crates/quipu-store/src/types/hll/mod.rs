@@ -8,6 +8,7 @@ pub(crate) mod commands;
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use quipu_crdt::{HyperLogLog, Lattice, wire};
 use quipu_rdb::{mark, put_text, write_hll};
@@ -39,7 +40,11 @@ pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
 
 /// The shares of all incarnations that have added to an HLL.
 #[derive(Clone)]
-pub(crate) struct HllShares(Vec<HllShare>);
+pub(crate) struct HllShares {
+    shares: Vec<HllShare>,
+    /// The estimate for the union of several shares, until one of them changes.
+    count: OnceLock<u64>,
+}
 
 /// The registers that one incarnation has added.
 #[derive(Clone, Serialize, Deserialize)]
@@ -61,7 +66,7 @@ impl HllShare {
     fn merged(&self, other: &HllShares, known: &Known) -> Option<Self> {
         // After a flush, a share begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
-        match other.0.iter().find(overlaps) {
+        match other.shares.iter().find(overlaps) {
             Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
             None => (!known.has(self.last)).then(|| self.clone()),
         }
@@ -69,9 +74,19 @@ impl HllShare {
 }
 
 impl HllShares {
+    const fn of(shares: Vec<HllShare>) -> Self {
+        Self { shares, count: OnceLock::new() }
+    }
+
+    /// Returns the shares for a change, and drops the cached estimate.
+    fn shares_mut(&mut self) -> &mut Vec<HllShare> {
+        self.count.take();
+        &mut self.shares
+    }
+
     /// Adds registers to the author's share. If that has nothing after `mark`, a new share begins.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
-        let own = self.0.iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
+        let own = self.shares_mut().iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
         match own.max_by_key(|share| share.last) {
             Some(share) if share.last.number() > dot.number() => {}
             Some(share) if share.last.number() >= mark => {
@@ -80,15 +95,23 @@ impl HllShares {
             }
             _ => {
                 let registers = registers.clone();
-                self.0.push(HllShare { first: dot.number(), last: dot, removed: 0, registers });
+                self.shares_mut().push(HllShare { first: dot.number(), last: dot, removed: 0, registers });
             }
         }
     }
 
     pub(crate) fn union(&self) -> Hll {
         let mut union = Hll::default();
-        self.0.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));
+        self.shares.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));
         union
+    }
+
+    /// Returns the estimated number of elements.
+    pub(crate) fn count(&self) -> u64 {
+        match &self.shares[..] {
+            [share] if share.is_alive() => share.registers.value(),
+            _ => *self.count.get_or_init(|| self.union().value()),
+        }
     }
 
     /// Returns the union in the form of Redis.
@@ -99,14 +122,14 @@ impl HllShares {
     /// Returns true if elements were added before format 5, with another hash.
     pub(crate) fn has_earlier_hash(&self, history: &History) -> bool {
         // Changes have had times since then.
-        self.0.iter().any(|share| {
+        self.shares.iter().any(|share| {
             share.is_alive() && history.time(Dot::new(share.last.incarnation(), share.first)) == 0
         })
     }
 
     /// Returns true if the union has the register of `one`, an HLL of a single element.
     pub(crate) fn has_register(&self, one: &Hll) -> bool {
-        self.0.iter().any(|share| share.is_alive() && share.registers.includes(one))
+        self.shares.iter().any(|share| share.is_alive() && share.registers.includes(one))
     }
 }
 
@@ -118,8 +141,8 @@ impl Part for HllShares {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.0.retain(|share| share.last.incarnation() != author.dot.incarnation());
-        for share in &mut self.0 {
+        self.shares_mut().retain(|share| share.last.incarnation() != author.dot.incarnation());
+        for share in self.shares_mut() {
             let until = author.seen_of(share.last.incarnation());
             if until >= share.first {
                 share.removed = share.removed.max(until);
@@ -132,11 +155,11 @@ impl Part for HllShares {
     }
 
     fn has_leftovers(&self, incarnation: Incarnation) -> bool {
-        self.0.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
+        self.shares.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
     }
 
     fn drop_leftovers(&mut self, incarnation: Incarnation) {
-        self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
+        self.shares_mut().retain(|share| share.last.incarnation() != incarnation || share.is_alive());
     }
 
     fn encoding(&self, _: &History) -> &'static str {
@@ -155,7 +178,7 @@ impl Part for HllShares {
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
         let share = |share: &HllShare| (history.wire_id(share.last), share.removed, share.registers.value());
-        format!("{:?}", super::sorted(self.0.iter().map(share)))
+        format!("{:?}", super::sorted(self.shares.iter().map(share)))
     }
 }
 
@@ -163,36 +186,36 @@ impl Container for HllShares {
     type Snapshot<'a> = Cow<'a, [HllShare]>;
 
     fn new(_: u64) -> Self {
-        Self(Vec::new())
+        Self::of(Vec::new())
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.0.iter().any(|share| test(share.last))
+        self.shares.iter().any(|share| test(share.last))
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
-        Self(self.0.extract_if(.., |share| is_old(share.last)).collect())
+        Self::of(self.shares_mut().extract_if(.., |share| is_old(share.last)).collect())
     }
 
     fn join(&mut self, other: Self) {
-        for share in other.0 {
+        for share in other.shares {
             let is_same = |known: &&mut HllShare| {
                 (known.last.incarnation(), known.first) == (share.last.incarnation(), share.first)
             };
-            match self.0.iter_mut().find(is_same) {
+            match self.shares_mut().iter_mut().find(is_same) {
                 Some(known) if known.last < share.last => *known = share,
                 Some(_) => {}
-                None => self.0.push(share),
+                None => self.shares_mut().push(share),
             }
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.shares.is_empty()
     }
 
     fn is_visible(&self) -> bool {
-        self.0.iter().any(HllShare::is_alive)
+        self.shares.iter().any(HllShare::is_alive)
     }
 
     /// All shares are in cell 0.
@@ -201,23 +224,24 @@ impl Container for HllShares {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        if cell == 0 { SHARE * self.0.len() } else { 0 }
+        if cell == 0 { SHARE * self.shares.len() } else { 0 }
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
-        Cow::Borrowed(if cells.contains(&0) { &self.0 } else { &[] })
+        Cow::Borrowed(if cells.contains(&0) { &self.shares } else { &[] })
     }
 
     fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         let renamed = |share: HllShare| HllShare { last: name(share.last), ..share };
-        self.0.extend(snapshot.into_owned().into_iter().map(renamed));
+        self.shares_mut().extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         let is_behind = |share: &&HllShare| is_behind(share.last, sides);
-        let ours = self.0.iter().filter(|share| !is_behind(share));
+        let ours = self.shares.iter().filter(|share| !is_behind(share));
         let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));
-        let theirs = other.0.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
-        self.0 = ours.chain(theirs).collect();
+        let theirs =
+            other.shares.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
+        *self = Self::of(ours.chain(theirs).collect());
     }
 }

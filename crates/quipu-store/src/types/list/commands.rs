@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
+use smallvec::smallvec;
 
 use super::position::{Position, Step, mark_of};
-use super::{List, ListChange};
+use super::{List, ListChange, Spans};
 use crate::database::key_at;
 use crate::format::LISTS;
 use crate::keyspace::Content;
@@ -16,7 +17,7 @@ use crate::protocol::{
     unlimited,
 };
 use crate::store::{Portable, Store, races};
-use crate::types::{AnyChange, Change};
+use crate::types::{AnyChange, Change, Few, as_bytes};
 
 const ZERO_RANK: ErrorReply = ErrorReply::new(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
@@ -48,9 +49,25 @@ fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> 
     taken
 }
 
+/// Removes the element at an end of a list, and returns the result of `read` for its value.
+fn take_element<T>(
+    store: &mut Store,
+    key: &[u8],
+    is_head: bool,
+    read: impl FnOnce(&[u8]) -> T,
+) -> Result<Option<T>> {
+    let Some(element) = store.part::<List>(key)?.and_then(|list| list.end_element(is_head)) else {
+        return Ok(None);
+    };
+    let position = element.position();
+    let result = read(element.value());
+    claim_elements(store, key, smallvec![(position, None)]);
+    Ok(Some(result))
+}
+
 /// Returns the first and last position in a range of indexes, unless it is empty.
 fn between(list: &List, range: Range<usize>) -> Option<(Position, Option<Position>)> {
-    let first = list.position(range.start).filter(|_| !range.is_empty())?;
+    let first = list.position(range.clone().next()?)?;
     Some((first, if range.len() > 1 { list.position(range.end - 1) } else { None }))
 }
 
@@ -68,15 +85,18 @@ pub(crate) fn push(
     out: &mut dyn Output,
 ) -> Result {
     let key = args[0];
-    if store.part::<List>(key)?.is_some() || !only_known {
-        let mut values = args[1..].to_vec();
-        if is_head {
-            values.reverse();
-        }
-        push_new(store, key, is_head, &values)?;
-        races::note_pushed(store, key);
+    let len = store.part::<List>(key)?.map_or(0, List::len);
+    if len == 0 && only_known {
+        return reply(out, len);
     }
-    reply(out, store.part::<List>(key)?.map_or(0, List::len))
+    let values = &args[1..];
+    if is_head && values.len() > 1 {
+        push_new(store, key, is_head, &values.iter().rev().copied().collect::<Vec<_>>())?;
+    } else {
+        push_new(store, key, is_head, values)?;
+    }
+    races::note_pushed(store, key);
+    reply(out, len + values.len())
 }
 
 /// `LPOP` and `RPOP`.
@@ -84,13 +104,13 @@ pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dy
     if args.len() > 2 {
         return Err(ErrorReply::wrong_number(if is_head { "lpop" } else { "rpop" }));
     }
-    let count = optional_count(&args[1..])?;
-    let is_there = store.part::<List>(args[0])?.is_some();
-    let taken = take_elements(store, args[0], is_head, count.unwrap_or(1));
-    match count {
-        None => reply(out, taken.first()),
-        Some(_) if !is_there => reply(out, NullArray),
-        Some(_) => reply(out, taken),
+    let key = args[0];
+    match optional_count(&args[1..])? {
+        None => {
+            take_element(store, key, is_head, |value| out.bulk(value))?.map_or_else(|| reply(out, Null), Ok)
+        }
+        Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
+        Some(count) => reply(out, take_elements(store, key, is_head, count)),
     }
 }
 
@@ -101,10 +121,12 @@ pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (start, stop) = (integer(args[1])?, integer(args[2])?);
-    let list = store.part::<List>(args[0])?;
-    let range = list.map_or(0..0, |list| index_range(list.len(), start, stop));
+    let Some(list) = store.part::<List>(args[0])? else { return reply(out, Vec::<Null>::new()) };
+    let range = index_range(list.len(), start, stop);
     out.array(range.len());
-    list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
+    for value in list.range(range) {
+        out.bulk(value);
+    }
     Ok(())
 }
 
@@ -149,10 +171,9 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let [key, count, value] = *args else { return Err(ErrorReply::SYNTAX) };
     let count = integer(count)?;
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
-    let mut found: Vec<_> = store.part::<List>(key)?.map_or_else(Vec::new, |list| {
-        let found = list.search(value, count < 0, usize::MAX).take(max);
-        found.map(|(index, element)| (index, element.position())).collect()
-    });
+    let list = store.part::<List>(key)?;
+    let mut found =
+        list.map_or_else(Few::new, |list| list.search(value, count < 0, usize::MAX).take(max).collect());
     found.len().write_to(out);
     if !found.is_empty() {
         if count < 0 {
@@ -165,8 +186,8 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 /// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
-fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)> {
-    let mut ranges: Vec<(Position, Option<Position>)> = Vec::new();
+fn joined(elements: Few<(usize, Position)>) -> Spans {
+    let mut ranges = Spans::new();
     let mut next = 0;
     for (index, position) in elements {
         match ranges.last_mut() {
@@ -181,8 +202,9 @@ fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)>
 pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (start, stop) = (integer(args[1])?, integer(args[2])?);
     if let Some(list) = store.part::<List>(args[0])? {
-        let kept = index_range(list.len(), start, stop);
-        let removed = [0..kept.start, kept.end..list.len()].into_iter();
+        let len = list.len();
+        let kept = index_range(len, start, stop);
+        let removed = [0..kept.start, kept.end..len].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
         cut_elements(store, args[0], removed);
     }
@@ -213,11 +235,11 @@ fn shift(
     store.require(LISTS, "lists")?;
     // A list whose only element goes round is empty for a moment, and must keep its expiry.
     store.refresh(to);
-    let taken = take_elements(store, from, from_head, 1);
-    for value in &taken {
+    let taken = take_element(store, from, from_head, <[u8]>::to_vec)?;
+    if let Some(value) = &taken {
         push_elements(store, to, to_head, &[value]);
     }
-    reply(out, taken.first())
+    reply(out, taken)
 }
 
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
@@ -263,8 +285,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 /// `BLPOP key ... timeout` and `BRPOP`.
 pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
     for key in keys_before_timeout(args)? {
-        store.part::<List>(key)?;
-        if let Some(value) = take_elements(store, key, is_head, 1).pop() {
+        if let Some(value) = take_element(store, key, is_head, <[u8]>::to_vec)? {
             return reply(out, (key_at(key), value));
         }
     }
@@ -295,8 +316,7 @@ fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]])
     let end = store.keys.content(key).and_then(Content::part::<List>).and_then(|list| list.end_step(is_head));
     let (author, number) = next_step(store);
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
-    let values = values.iter().map(|value| Bytes::new(value)).collect();
-    store.change(&part(key, ListChange::Push { is_head, time, values }));
+    store.change(&part(key, ListChange::Push { is_head, time, values: as_bytes(values) }));
 }
 
 fn put_element(store: &mut Store, key: &[u8], at: Position, value: &[u8]) {
@@ -304,7 +324,7 @@ fn put_element(store: &mut Store, key: &[u8], at: Position, value: &[u8]) {
 }
 
 /// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
-fn cut_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Position>)>) {
+fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     if ranges.is_empty() {
         store.notify(key);
     } else {
@@ -313,7 +333,7 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Pos
 }
 
 /// Removes the elements between positions for a command whose reply shows that it has removed them.
-fn claim_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Position>)>) {
+fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);
     races::note_removed(store, key, first);

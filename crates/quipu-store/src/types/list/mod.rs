@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, Older, Part, extrapolate, put_texts};
+use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate, put_texts};
 use crate::causal::{Author, History};
 use crate::collections::{Element, Sequence, Write};
 use position::{Position, Step, mark_of};
@@ -31,8 +31,8 @@ pub(crate) enum ListChange<'a> {
     Push {
         is_head: bool,
         time: i64,
-        #[serde(borrow)]
-        values: Vec<&'a Bytes>,
+        #[serde(borrow, deserialize_with = "super::small_vec")]
+        values: Few<&'a Bytes>,
     },
     /// Writes values in place of what the author had seen at these positions.
     Put {
@@ -42,27 +42,30 @@ pub(crate) enum ListChange<'a> {
         values: Vec<(Position, &'a Bytes)>,
     },
     /// Removes what the author had seen from one position to another, or at one.
-    Cut(Vec<(Position, Option<Position>)>),
+    Cut(#[serde(deserialize_with = "super::small_vec")] Spans),
 }
+
+/// Ranges of positions, each with its first one, and its last one if that is another.
+pub(crate) type Spans = Few<(Position, Option<Position>)>;
 
 /// Reading.
 impl List {
-    /// Returns the elements with a value among the first `max`, each with its index. `is_back` reverses it.
-    pub(crate) fn search<'a>(
-        &'a self,
-        value: &'a [u8],
+    /// Returns the index and position of each element with a value among the first `max`, or the last ones.
+    pub(crate) fn search(
+        &self,
+        value: &[u8],
         is_back: bool,
         max: usize,
-    ) -> impl Iterator<Item = (usize, Element<'a, Step>)> {
-        let chunks = 0..self.chunks();
-        let (forwards, backwards) = if is_back { (0..0, chunks) } else { (chunks, 0..0) };
-        let elements = self.elements_in(forwards).chain(self.elements_back_in(backwards));
-        let elements = elements.take(max).enumerate();
+    ) -> impl Iterator<Item = (usize, Position)> {
         let len = if is_back { self.len() } else { 0 };
-        let index = move |number| if is_back { len - 1 - number } else { number };
-        elements
-            .filter(move |(_, element)| element.has_value(value))
-            .map(move |(number, element)| (index(number), element))
+        let (mut forwards, mut backwards) = (self.elements(0), self.back());
+        (0..max)
+            .map_while(move |number| {
+                let element = if is_back { backwards.next() } else { forwards.next() }?;
+                let index = if is_back { len - 1 - number } else { number };
+                Some(element.has_value(value).then(|| (index, element.position())))
+            })
+            .flatten()
     }
 
     pub(crate) fn range(&self, range: Range<usize>) -> impl Iterator<Item = &[u8]> {
@@ -71,6 +74,11 @@ impl List {
 
     pub(crate) fn position(&self, index: usize) -> Option<Position> {
         self.elements(index).next().map(|element| element.position())
+    }
+
+    /// Returns the first or the last element.
+    pub(crate) fn end_element(&self, is_head: bool) -> Option<Element<'_, Step>> {
+        if is_head { self.elements(0).next() } else { self.last_element() }
     }
 
     pub(crate) fn end_step(&self, is_head: bool) -> Option<Step> {
@@ -90,6 +98,9 @@ impl Part for List {
                 let number = author.dot.number().cast_signed();
                 let number = if *is_head { -number } else { number };
                 let step = Step { time: *time, author: mark_of(history.id(incarnation)), number, index: 0 };
+                if let [value] = values[..] {
+                    return self.add(&[Element::Simple { incarnation, at: step, value }]);
+                }
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {
                     incarnation,
                     at: Step { index, ..step },

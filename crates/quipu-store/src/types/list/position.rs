@@ -75,6 +75,7 @@ impl SimplePosition for Step {
         (write.time == 0 && position.more.is_empty()).then_some(position.first)
     }
 
+    #[inline]
     fn compare(&self, position: &Position) -> Ordering {
         let by_length = if position.more.is_empty() { Ordering::Equal } else { Ordering::Less };
         self.cmp(&position.first).then(by_length)
@@ -88,7 +89,10 @@ impl SimplePosition for Step {
         let previous = last.replace((incarnation, self)).filter(|last| follows(*last, (incarnation, self)));
         let Some((_, last)) = previous else {
             let numbers = [incarnation.into(), self.author.into(), zigzag(self.time), zigzag(self.number)];
-            numbers.into_iter().chain([self.index.into()]).for_each(|number| write(bytes, number));
+            for number in numbers {
+                write(bytes, number);
+            }
+            write(bytes, self.index.into());
             return WHOLE;
         };
         if self.index > 0 {
@@ -106,33 +110,37 @@ impl SimplePosition for Step {
         OTHER
     }
 
+    #[expect(clippy::inline_always, reason = "the loops that skip elements keep the position in registers")]
+    #[inline(always)]
     fn unpack(form: u8, previous: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
-        let mut next = || read(rest);
-        let (incarnation, step) = if form == WHOLE {
-            let incarnation = Incarnation::try_from(next()?).ok()?;
-            let author = u32::try_from(next()?).ok()?;
-            let time = unzigzag(next()?);
-            let number = unzigzag(next()?);
-            (incarnation, Self { time, author, number, index: u32::try_from(next()?).ok()? })
-        } else {
-            let (incarnation, last) = (*previous)?;
-            let mut time = || Some(last.time.wrapping_add(next()?.cast_signed()));
-            let number = last.number.wrapping_add(1);
-            let step = match form {
-                SAME => Self { index: last.index.wrapping_add(1), ..last },
-                NEXT => Self { number, index: 0, ..last },
-                LATER => Self { time: time()?, number, index: 0, ..last },
-                OTHER => {
-                    let time = time()?;
-                    Self { time, number: last.number.wrapping_add(unzigzag(next()?)), index: 0, ..last }
-                }
-                _ => return None,
-            };
-            (incarnation, step)
-        };
-        *previous = Some((incarnation, step));
-        Some((incarnation, step))
+        if form == WHOLE {
+            let whole;
+            (whole, *rest) = unpack_whole(rest)?;
+            return Some(*previous.insert(whole));
+        }
+        let (incarnation, step) = previous.as_mut()?;
+        match form {
+            NEXT => (step.number, step.index) = (step.number.wrapping_add(1), 0),
+            SAME => step.index = step.index.wrapping_add(1),
+            LATER | OTHER => {
+                step.time = step.time.wrapping_add(read(rest)?.cast_signed());
+                let changes = if form == LATER { 1 } else { unzigzag(read(rest)?) };
+                (step.number, step.index) = (step.number.wrapping_add(changes), 0);
+            }
+            _ => return None,
+        }
+        Some((*incarnation, *step))
     }
+}
+
+/// Decodes a position in the form [`WHOLE`], and returns it with the bytes after it.
+fn unpack_whole(mut bytes: &[u8]) -> Option<((Incarnation, Step), &[u8])> {
+    let incarnation = Incarnation::try_from(read(&mut bytes)?).ok()?;
+    let author = u32::try_from(read(&mut bytes)?).ok()?;
+    let time = unzigzag(read(&mut bytes)?);
+    let number = unzigzag(read(&mut bytes)?);
+    let index = u32::try_from(read(&mut bytes)?).ok()?;
+    Some(((incarnation, Step { time, author, number, index }), bytes))
 }
 
 /// Returns true if a position can be encoded as a difference to the previous one.

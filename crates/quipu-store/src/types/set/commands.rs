@@ -12,7 +12,7 @@ use crate::protocol::{
     optional_count, reply, unlimited,
 };
 use crate::store::{Portable, Store, races};
-use crate::types::{Change, distinct};
+use crate::types::{Change, as_bytes, distinct, distinct_names};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching.
 pub(crate) const SMALLER: usize = 8;
@@ -25,9 +25,9 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
-    let new = distinct(new.collect());
+    let new = distinct_names(new);
     store.refresh(key);
-    add_members(store, key, members);
+    write_members(store, key, members, new.is_empty());
     races::note_added(store, key, new.iter().copied());
     reply(out, new.len())
 }
@@ -36,7 +36,7 @@ pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let set = store.part::<Members>(key)?;
     let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
-    let there = distinct(there.collect());
+    let there = distinct_names(there);
     if !there.is_empty() {
         remove_members(store, key, &there);
     }
@@ -208,16 +208,19 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
-    let members = members.iter().map(|member| Bytes::new(member)).collect();
-    store.make(&Change::Add { key: Bytes::new(key), members });
+    write_members(store, key, members, are_known);
+}
+
+/// Adds members. `are_known` is true if the set has all of them.
+fn write_members(store: &mut Store, key: &[u8], members: &[&[u8]], are_known: bool) {
+    store.make(&Change::Add { key: Bytes::new(key), members: as_bytes(members) });
     if !are_known {
         store.notify(key);
     }
 }
 
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
-    let names = members.iter().map(|member| Bytes::new(member)).collect();
-    store.change(&Change::Remove { key: Bytes::new(key), members: names });
+    store.change(&Change::Remove { key: Bytes::new(key), members: as_bytes(members) });
     races::note_removed(store, key, members);
 }
 

@@ -145,9 +145,18 @@ impl Members {
         if let Self::Large(large) = self { Some(&large.table) } else { None }
     }
 
+    /// Reads the memory that most commands on a member need. The result depends on it.
+    #[inline]
+    pub(crate) fn touch(&self, member: &[u8]) -> u64 {
+        match self {
+            Self::Small(block) => block.touch(),
+            Self::Large(large) => large.table.touch(member),
+        }
+    }
+
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Small(block) => block.entries().count(),
+            Self::Small(block) => block.parts().count(),
             Self::Large(large) => large.table.len(),
         }
     }
@@ -162,7 +171,7 @@ impl Members {
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
         match self {
-            Self::Small(block) => Either::Small(block.entries().map(|entry| entry.name)),
+            Self::Small(block) => Either::Small(block.parts().map(|(name, ..)| name)),
             Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name)),
         }
     }
@@ -223,6 +232,9 @@ impl MemberTable {
     }
 
     fn forget_more(&mut self, author: &Author<'_>, cell: u32) {
+        if self.more.is_empty() {
+            return;
+        }
         let seen: SmallVec<[Dot; 1]> = self.more_of(cell).filter(|dot| author.has_seen(*dot)).collect();
         for dot in seen {
             self.more.remove(&(cell, dot));

@@ -6,6 +6,8 @@ pub(crate) mod groups;
 pub(crate) mod info;
 pub(crate) mod reading;
 
+use smallvec::SmallVec;
+
 use super::Stream;
 use super::id::Id;
 use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
@@ -290,7 +292,11 @@ pub(crate) fn xrange(store: &mut Store, args: Args<'_>, is_back: bool, out: &mut
 
 impl ToReply for Id {
     fn write_to(&self, out: &mut dyn Output) {
-        self.to_string().write_to(out);
+        let (mut ms, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
+        let mut text = SmallVec::<[u8; 64]>::from_slice(ms.format(self.ms).as_bytes());
+        text.push(b'-');
+        text.extend_from_slice(count.format(self.count).as_bytes());
+        out.bulk(&text);
     }
 }
 

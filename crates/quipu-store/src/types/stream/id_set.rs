@@ -30,7 +30,7 @@ impl IdSet {
     }
 
     pub(super) fn from(&self, id: Id) -> impl Iterator<Item = Id> {
-        self.0.from(id).map(|element| element.position())
+        self.0.from(&id).map(|element| element.position())
     }
 
     /// Returns the number of ids from one up to another, which does not count.

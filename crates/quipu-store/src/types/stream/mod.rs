@@ -30,7 +30,7 @@ use smallvec::SmallVec;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
 use crate::causal::{Author, Dot, History};
-use crate::collections::{Container, Element, Sequence, Write};
+use crate::collections::{Container, Element, Sequence, SimplePosition, Write};
 use crate::ordered;
 use crate::varint::{take, write};
 use authors::Authors;
@@ -102,7 +102,7 @@ impl Stream {
     }
 
     pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
-        let entries = self.entries.from(from).take_while(move |entry| entry.compare(&until).is_le());
+        let entries = self.entries.from(&from).take_while(move |entry| entry.compare(&until).is_le());
         entries.map(|entry| self.entry(&entry))
     }
 
@@ -148,7 +148,7 @@ impl Stream {
     fn elements_after(&self, place: Arrival) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
         let is_punctual =
             move |entry: &Element<'_, Added>| entry.compare(&place.top).is_gt() && arrival(entry) == 0;
-        let punctual = self.entries.from(place.top).filter(is_punctual);
+        let punctual = self.entries.from(&place.top).filter(is_punctual);
         let mut punctual =
             punctual.map(|entry| (Arrival { top: entry.position(), number: 0 }, entry)).peekable();
         let late = self.late.seek(move |late| late.position() <= place);
@@ -176,6 +176,9 @@ impl Stream {
 
     /// Returns an entry of a chunk. Concurrent entries with the same id become one with both contents.
     fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> StreamEntry<'a> {
+        if let Element::Simple { at, value, .. } = *entry {
+            return StreamEntry { id: at.into(), texts: self.names.unpack(value) };
+        }
         let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
             entry.values().map(|(_, content)| self.names.unpack(content)).collect();
         ordered::sort(&mut contents);
@@ -193,7 +196,7 @@ fn first_write<'a>(entry: &'a Element<'_, Added>) -> Write<'a> {
 
 /// Returns the number of an entry's arrival, or 0 if it was newer than all others.
 fn arrival(entry: &Element<'_, Added>) -> u64 {
-    first_write(entry).time
+    if let Element::Simple { at, .. } = entry { at.change().1 } else { first_write(entry).time }
 }
 
 /// Encodes the id of a late entry.

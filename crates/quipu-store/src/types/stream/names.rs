@@ -17,13 +17,9 @@ pub(super) struct Names(Vec<Box<[u8]>>);
 impl Names {
     /// Encodes names and values by turns.
     pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
-        let mut names = Vec::new();
-        texts.iter().step_by(2).for_each(|name| write_text(&mut names, name.as_ref()));
-        let mut known = self.0.iter().position(|known| **known == *names);
-        if known.is_none() && self.0.len() < MAX_NAMES && names.len() <= MAX_LENGTH {
-            known = Some(self.0.len());
-            self.0.push(names.into());
-        }
+        let names = || texts.iter().step_by(2).map(|name| name.as_ref());
+        let known =
+            self.0.iter().position(|known| self::texts(known).eq(names())).or_else(|| self.add(names()));
         let mut content = Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
         write(&mut content, known.map_or(0, |known| known as u64 + 1));
         let values =
@@ -32,12 +28,24 @@ impl Names {
         content
     }
 
+    /// Adds a list of names if there is room, and returns its number.
+    fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<usize> {
+        let mut list = Vec::new();
+        names.for_each(|name| write_text(&mut list, name));
+        (self.0.len() < MAX_NAMES && list.len() <= MAX_LENGTH).then(|| {
+            self.0.push(list.into());
+            self.0.len() - 1
+        })
+    }
+
     /// Returns the names and values by turns.
     pub(super) fn unpack<'a>(&'a self, mut content: &'a [u8]) -> Vec<&'a [u8]> {
         let known = read(&mut content).and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
         let values = texts(content);
         let Some(names) = known.and_then(|known| self.0.get(known)) else { return values.collect() };
-        texts(names).zip(values).flat_map(|(name, value)| [name, value]).collect()
+        let mut all = Vec::with_capacity(2 * texts(names).count());
+        texts(names).zip(values).for_each(|(name, value)| all.extend([name, value]));
+        all
     }
 
     pub(super) fn snapshot(&self) -> Vec<&Bytes> {

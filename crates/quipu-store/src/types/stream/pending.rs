@@ -43,7 +43,7 @@ impl PendingList {
     }
 
     pub(crate) fn from(&self, id: Id) -> impl Iterator<Item = Pending<'_>> {
-        self.entries.from(id).map(|entry| pending(&entry))
+        self.entries.from(&id).map(|entry| pending(&entry))
     }
 
     pub(crate) fn at(&self, id: Id) -> Option<Pending<'_>> {
@@ -172,7 +172,7 @@ impl PendingList {
     }
 
     fn owners(&self, first: Id, last: Id) -> SmallVec<[Owner; 1]> {
-        let entries = self.entries.from(first).take_while(|entry| entry.compare(&last).is_le());
+        let entries = self.entries.from(&first).take_while(|entry| entry.compare(&last).is_le());
         let owners = entries.map(|entry| {
             let Pending { id, consumer, .. } = pending(&entry);
             Owner { id, consumer: SmallVec::from_slice(consumer), is_contested: entry.writes().count() > 1 }

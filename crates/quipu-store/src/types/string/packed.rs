@@ -9,6 +9,8 @@
 //!
 //! Concurrent values, which are rare and brief, have no encoding. Usual changes need no decoding.
 
+use std::borrow::Cow;
+
 use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
@@ -135,16 +137,31 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
 
 /// Returns the field of a hash as readers see it.
 #[inline]
-pub(crate) fn visible<'a>(entry: &BlockEntry<'a>) -> Visible<'a> {
-    match decode(entry.form, entry.value) {
+pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
+    if form < 2 {
+        return Visible::Bytes(written(form, value));
+    }
+    match decode(form, value) {
         (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => Visible::Sum(base.plus(&sum)),
         (Some(bytes), _) => Visible::Bytes(bytes),
         (None, sum) => Visible::Sum(sum.unwrap_or(Number::ZERO)),
     }
 }
 
-/// Returns the written value, and the sum of all increments.
+/// Returns the field of a hash as `HGET` replies with it.
 #[inline]
+pub(crate) fn text(form: u8, value: &[u8]) -> Cow<'_, [u8]> {
+    if form < 2 { written(form, value).into() } else { visible(form, value).to_bytes().unwrap_or_default() }
+}
+
+/// Returns a written value without the change that wrote it.
+#[inline]
+pub(super) fn written(form: u8, mut bytes: &[u8]) -> &[u8] {
+    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
+    bytes
+}
+
+/// Returns the written value, and the sum of all increments.
 pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Number>) {
     let mut sum = None;
     if form > 1 {
@@ -160,8 +177,7 @@ pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Numbe
             return (None, sum);
         }
     }
-    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
-    (Some(bytes), sum)
+    (Some(written(form, bytes)), sum)
 }
 
 pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {

@@ -4,12 +4,11 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::Scalar;
-use super::packed::decode;
+use super::packed::{self, decode};
 use super::value::{ScalarWrite, Value};
 use crate::causal::Dot;
 use crate::number::Number;
 use crate::ordered;
-use crate::varint::take;
 
 /// The effect of a written score on concurrent ones. They are applied in clock order, as in one Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -80,7 +79,8 @@ impl Scalar {
         if !self.is_alive() {
             return None;
         }
-        let mut writes: Vec<_> = self.writes().map(|write| (write.at, write.value.bytes())).collect();
+        let mut writes: SmallVec<[_; 2]> =
+            self.writes().map(|write| (write.at, write.value.bytes())).collect();
         ordered::sort(&mut writes);
         let writes = writes.into_iter().map(|(_, bytes)| Written::from_bytes(bytes));
         let written = writes.reduce(|earlier, Written { rule, score }| {
@@ -103,12 +103,11 @@ impl Scalar {
 
 /// Returns the score that is encoded in a [block](crate::collections::Block).
 #[inline]
-pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
+pub(crate) fn score_in(form: u8, value: &[u8]) -> f64 {
     if form > 1 {
         let (written, increments) = decode(form, value);
         let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
         return increments.map_or(written, |increments| written + increments.to_float());
     }
-    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut value));
-    Written::from_bytes(value).score
+    Written::from_bytes(packed::written(form, value)).score
 }

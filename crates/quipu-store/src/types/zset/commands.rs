@@ -9,8 +9,6 @@ pub(crate) mod unions;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use smallvec::SmallVec;
-
 use super::SortedSet;
 use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
@@ -21,8 +19,8 @@ use crate::protocol::{
     keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
 use crate::store::{Store, races};
-use crate::types::distinct;
 use crate::types::string::Rule;
+use crate::types::{Few, distinct_names};
 
 const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
 
@@ -120,7 +118,7 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     }
     options.check(pairs.len())?;
-    let mut scores = Vec::with_capacity(pairs.len());
+    let mut scores = Few::with_capacity(pairs.len());
     for [score, member] in pairs {
         scores.push((*member, float(score).ok_or(ErrorReply::NOT_FLOAT)?));
     }
@@ -139,10 +137,10 @@ fn add(
     options: &ZaddOptions,
 ) -> Result<(usize, usize)> {
     let set = store.part::<SortedSet>(key)?;
-    let (mut added, mut changed) = (SmallVec::<[&[u8]; 4]>::new(), 0);
+    let (mut added, mut changed) = (Few::<&[u8]>::new(), 0);
     // The members that this command names several times.
     let mut latest = BTreeMap::new();
-    let mut written = Vec::with_capacity(scores.len());
+    let mut written = Few::with_capacity(scores.len());
     for (member, score) in scores {
         let known = latest.get(member).copied().or_else(|| set?.score(member));
         let Some(new) = options.apply(known, *score)? else { continue };
@@ -195,7 +193,7 @@ fn increment(
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     let there = args[1..].iter().filter(|member| set.is_some_and(|set| set.score(member).is_some()));
-    let there = distinct(there.copied().collect());
+    let there = distinct_names(there.copied());
     remove_scores(store, args[0], &there);
     races::note_removed(store, args[0], &there);
     reply(out, there.len())

@@ -23,12 +23,12 @@ use smallvec::SmallVec;
 use super::change::{FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
-use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
-use crate::causal::{Author, History, Incarnation};
+use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Block, Container, ENTRIES, Either};
 use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
-use table::{ScoreTable, is_before};
+use table::ScoreTable;
 
 /// Maximum number of members, and maximum length of a name, of a sorted set that Redis stores as a listpack.
 const SMALL: (usize, usize) = (128, 64);
@@ -43,17 +43,29 @@ pub(crate) enum ScoreChange<'a> {
         /// The author's wall clock in milliseconds.
         time: u64,
         rule: Rule,
-        #[serde(borrow)]
-        scores: Vec<(&'a Bytes, f64)>,
+        #[serde(borrow, deserialize_with = "super::small_vec")]
+        scores: Few<(&'a Bytes, f64)>,
     },
     /// Removes what the author had seen, except the increments of other incarnations.
-    Remove(#[serde(borrow)] Vec<&'a Bytes>),
+    Remove(#[serde(borrow, deserialize_with = "super::small_vec")] Few<&'a Bytes>),
     /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
     Increment { member: &'a Bytes, total: Number, by: Number },
     /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
     /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
+}
+
+impl ScoreChange<'_> {
+    /// Returns the first member of the usual changes.
+    pub(crate) fn member(&self) -> Option<&[u8]> {
+        match self {
+            Self::Write { scores, .. } => scores.first().map(|(member, _)| &member[..]),
+            Self::Remove(members) => members.first().map(|member| &member[..]),
+            Self::Increment { member, .. } => Some(member),
+            Self::Free(_) | Self::Fold { .. } => None,
+        }
+    }
 }
 
 /// Reading.
@@ -73,7 +85,11 @@ impl SortedSet {
 
     /// Returns the number of members before one, if it has a score.
     pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
-        Some(self.count(is_before(self.score(member)?, member)))
+        if let Self::Large(large) = self {
+            return large.rank(member);
+        }
+        let score = self.score(member)?;
+        Some(self.count(|name, other| other < score || other == score && name < member))
     }
 
     /// Returns the number of members for which `is_before` is true. They must come before all others.
@@ -82,7 +98,7 @@ impl SortedSet {
             Self::Small(block) => {
                 block.parts().filter(|(name, form, value)| is_before(name, score_in(*form, value))).count()
             }
-            Self::Large(large) => large.count(is_before),
+            Self::Large(large) => large.count(&is_before),
         }
     }
 
@@ -113,8 +129,13 @@ impl SortedSet {
     pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, member, incarnation),
-            Self::Large(_) => self.incremented_at(member)?.1.increments_of(incarnation).cloned(),
+            Self::Large(large) => large.increments_of(member, incarnation),
         }
+    }
+
+    /// Returns false if no member has increments. Looks at no member of a large set.
+    pub(crate) fn may_have_increments(&self) -> bool {
+        matches!(self, Self::Small(_)) || self.has_increments()
     }
 
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
@@ -143,8 +164,11 @@ impl SortedSet {
 }
 
 fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
-    let mut members: Vec<_> =
-        block.parts().map(|(name, form, value)| (name, score_in(form, value))).collect();
+    if ranks.is_empty() {
+        return Vec::new();
+    }
+    let mut members = Vec::with_capacity(ENTRIES);
+    members.extend(block.parts().map(|(name, form, value)| (name, score_in(form, value))));
     let ranks = ranks.start.min(members.len())..ranks.end.min(members.len());
     let compare = |one: &(&[u8], f64), other: &(&[u8], f64)| {
         one.1.partial_cmp(&other.1).unwrap_or(Ordering::Equal).then_with(|| one.0.cmp(other.0))
@@ -174,6 +198,14 @@ impl SortedSet {
             Self::Large(large) => large.write(author, time, written, member),
         }
         true
+    }
+
+    /// Sets a sum of increments. Returns false and changes nothing if that needs the member's whole content.
+    fn increment(&mut self, member: &[u8], total: &Number, by: &Number, dot: Dot) -> bool {
+        match self {
+            Self::Small(block) => packed::increment(block, member, total, by, dot).is_some(),
+            Self::Large(large) => large.increment(member, total, by, dot).is_some(),
+        }
     }
 
     /// Applies a change. Old content can be kept apart in `older`.
@@ -210,18 +242,17 @@ impl SortedSet {
             }
             ScoreChange::Remove(members) => {
                 for member in members {
-                    edit(self, member, &|scalar| scalar.clear(author, &[]));
+                    match self {
+                        Self::Large(large) if is_whole => large.remove(author, member),
+                        _ => edit(self, member, &|scalar| scalar.clear(author, &[])),
+                    }
                 }
             }
             ScoreChange::Increment { member, total, by } => {
-                if let Self::Small(block) = self
-                    && is_whole
-                    && mark == 0
-                    && packed::increment(block, member, total, by, author.dot).is_some()
-                {
-                    return;
+                let is_done = is_whole && mark == 0 && self.increment(member, total, by, author.dot);
+                if !is_done {
+                    edit(self, member, &|scalar| scalar.increment(author.dot, total.clone(), by, mark));
                 }
-                edit(self, member, &|scalar| scalar.increment(author.dot, total.clone(), by, mark));
             }
             ScoreChange::Free(increments) => {
                 for (member, (incarnation, last), total) in increments {

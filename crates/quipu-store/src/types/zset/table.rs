@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::causal::{Author, Dot, Incarnation};
-use crate::collections::order::Order;
+use crate::collections::order::{Order, Scores};
 use crate::collections::{OVERHEAD, Table};
-use crate::types::counter::partial_sum::PackedSum;
+use crate::number::Number;
+use crate::types::counter::partial_sum::{PackedSum, PartialSum};
 use crate::types::scalar_map::ScalarTable;
-use crate::types::string::{Rule, Scalar, Written, is_seen};
+use crate::types::string::{Increments, Rule, Scalar, Written, is_seen};
 
 #[derive(Clone)]
 pub(crate) struct ScoreTable {
@@ -102,6 +103,13 @@ impl ScoreEntry {
     }
 }
 
+impl Scores for Table<ScoreEntry> {
+    #[inline]
+    fn score_at(&self, cell: u32) -> f64 {
+        self.value_at(cell).and_then(ScoreEntry::score).unwrap_or_default()
+    }
+}
+
 /// Reading.
 impl ScoreTable {
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
@@ -109,8 +117,15 @@ impl ScoreTable {
     }
 
     /// Returns the number of members for which `is_before` is true. They must come before all others.
-    pub(super) fn count(&self, is_before: impl Fn(&[u8], f64) -> bool) -> usize {
-        self.order.count(|cell| self.member(cell).is_some_and(|(name, score)| is_before(name, score)))
+    pub(super) fn count(&self, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
+        self.order.count(&self.table, &|cell, score| is_before(name_at(&self.table, cell), score))
+    }
+
+    /// Returns the number of members before one, if it has a score.
+    pub(super) fn rank(&self, member: &[u8]) -> Option<usize> {
+        let cell = self.table.find(member)?;
+        let score = self.table.value_at(cell)?.score()?;
+        Some(self.order.count(&self.table, &up_to(&self.table, cell, score)) - 1)
     }
 
     pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
@@ -137,7 +152,18 @@ impl ScoreTable {
 
     /// Returns true if a member has no compact form.
     pub(super) fn is_other(&self, member: &[u8]) -> bool {
-        self.table.get(member).is_some_and(|entry| matches!(entry, ScoreEntry::Other(_)))
+        !self.others.is_empty() && matches!(self.table.get(member), Some(ScoreEntry::Other(_)))
+    }
+
+    pub(super) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
+        let cell = self.table.find(member)?;
+        match self.table.value_at(cell)? {
+            ScoreEntry::Written(..) => None,
+            ScoreEntry::Increments(sum) => {
+                (sum.incarnation() == incarnation && !sum.is_folded()).then(|| sum.partial().into())
+            }
+            ScoreEntry::Other(_) => self.others.get(&cell)?.increments_of(incarnation).cloned(),
+        }
     }
 }
 
@@ -145,34 +171,67 @@ impl ScoreTable {
 impl ScoreTable {
     /// Replaces an entry, and moves the member to its place in the order.
     fn set(&mut self, cell: u32, new: ScoreEntry) {
-        let Some((name, entry)) = self.table.at(cell) else { return };
-        let (old_score, new_score) = (entry.score(), new.score());
-        if old_score != new_score {
-            if let Some(score) = old_score {
-                let rank = self.count(is_before(score, name));
-                self.order.remove(rank);
-            }
-            if let Some(score) = new_score {
-                let rank = self.count(is_before(score, name));
-                self.order.insert(rank, cell);
-            }
+        let Self { table, order, .. } = self;
+        let Some(entry) = table.at_mut(cell) else { return };
+        let (old_score, new_score) = (std::mem::replace(entry, new).score(), new.score());
+        if old_score == new_score {
+            return;
         }
-        if let Some(entry) = self.table.at_mut(cell) {
-            *entry = new;
+        if let Some(score) = old_score {
+            order.remove(cell, table, &up_to(table, cell, score));
         }
+        if let Some(score) = new_score {
+            order.insert(cell, table, &up_to(table, cell, score));
+        }
+    }
+
+    /// Sets the author's sum of increments, if the member is new or has nothing else, and the sum is a small
+    /// integer. Otherwise returns `None` and changes nothing.
+    pub(super) fn increment(&mut self, member: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
+        let (total, by) = (total.as_integer()?, by.as_integer()?);
+        let cell = self.table.find(member);
+        let first = match cell.and_then(|cell| self.table.value_at(cell)) {
+            None if total == by => dot.number(),
+            // Otherwise the author has begun a new sum, or the change comes again after a restart.
+            Some(ScoreEntry::Increments(sum))
+                if sum.incarnation() == dot.incarnation()
+                    && sum.last() < dot
+                    && (total != by || sum.total() == 0) =>
+            {
+                sum.partial().first
+            }
+            _ => return None,
+        };
+        let entry = ScoreEntry::Increments(PackedSum::new(PartialSum { first, last: dot, total })?);
+        self.incremented += usize::from(cell.is_none());
+        let cell = cell.unwrap_or_else(|| self.table.insert(member, ScoreEntry::Other(None)));
+        self.set(cell, entry);
+        Some(())
     }
 
     /// Writes a score. Most often it replaces one that the author had seen, or there is none.
     pub(super) fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || ScoreEntry::Other(None));
-        let is_simple = match self.table.at(cell) {
-            Some((_, ScoreEntry::Written(_, stamp, _))) => is_seen(author, stamp.dot()),
-            Some((_, ScoreEntry::Other(None))) => !self.others.contains_key(&cell),
+        let is_simple = match self.table.value_at(cell) {
+            Some(ScoreEntry::Written(_, stamp, _)) => is_seen(author, stamp.dot()),
+            Some(ScoreEntry::Other(None)) => !self.others.contains_key(&cell),
             _ => false,
         };
         match ScoreEntry::of_score(author.dot, time, written).filter(|_| is_simple) {
             Some(entry) => self.set(cell, entry),
             None => self.change_at(cell, |scalar| scalar.write(author, time, &written.to_bytes(), &[])),
+        }
+    }
+
+    /// Removes what the author had seen of a member. Most often that is one written score, and all.
+    pub(super) fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
+        let Some(cell) = self.table.find(member) else { return };
+        match self.table.value_at(cell) {
+            Some(ScoreEntry::Written(_, stamp, _)) if is_seen(author, stamp.dot()) => {
+                self.set(cell, ScoreEntry::Other(None));
+                self.table.remove(cell);
+            }
+            _ => self.change_at(cell, |scalar| scalar.clear(author, &[])),
         }
     }
 
@@ -247,9 +306,17 @@ impl ScalarTable for ScoreTable {
     }
 }
 
-/// Returns a test for the members that come before one with this score and name.
-pub(super) fn is_before(score: f64, member: &[u8]) -> impl Fn(&[u8], f64) -> bool {
-    move |name, other| other < score || other == score && name < member
+/// Returns the test for the members up to the one at a cell, if that has this score. Only ties need names.
+fn up_to(table: &Table<ScoreEntry>, cell: u32, score: f64) -> impl Fn(u32, f64) -> bool {
+    let name = name_at(table, cell);
+    move |other, other_score| {
+        if other_score == score { name_at(table, other) <= name } else { other_score < score }
+    }
+}
+
+#[inline]
+fn name_at(table: &Table<ScoreEntry>, cell: u32) -> &[u8] {
+    table.at(cell).map_or(&[], |(name, _)| name)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::number::Number;
 use crate::protocol::Result;
 use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
-use crate::types::{AnyChange, Change};
+use crate::types::{AnyChange, Change, as_bytes};
 
 /// Writes scores. Repeating one protects its member from concurrent removals, and wakes no watcher.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
@@ -35,8 +35,7 @@ pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
         return;
     }
     free_members(store, key, members.iter().copied());
-    let members = members.iter().map(|member| Bytes::new(member)).collect();
-    store.change(&part(key, ScoreChange::Remove(members)));
+    store.change(&part(key, ScoreChange::Remove(as_bytes(members))));
 }
 
 pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: Number) {
@@ -75,6 +74,9 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
 /// Removes the increments of other incarnations in some members.
 fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item = &'a [u8]>) {
     let Some(content) = store.keys.content(key) else { return };
+    if matches!(content, Content::SortedSet(set) if !set.may_have_increments()) {
+        return;
+    }
     let increments = store.sums().in_members(content, members.map(|member| -> &[u8] { member }));
     store.free_scores(key, &increments);
 }

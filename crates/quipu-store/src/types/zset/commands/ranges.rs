@@ -139,17 +139,24 @@ impl<'a> Query<'a> {
         Ok(Self { ends: Ends::parse(by, from, until)?, is_reversed, limit, with_scores })
     }
 
-    fn members<'b>(&self, set: &'b SortedSet) -> Vec<(&'b [u8], f64)> {
+    /// Returns the ranks of the members that the reply has.
+    fn ranks(&self, set: &SortedSet) -> Range<usize> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.
         let skipped =
             if matches!(self.ends, Ends::Ranks(..)) { 0 } else { count(self.limit.0) }.min(end - start);
         let max = count(self.limit.1).min(end - start - skipped);
         if self.is_reversed {
-            set.range(end - skipped - max..end - skipped).rev().collect()
+            end - skipped - max..end - skipped
         } else {
-            set.range(start + skipped..start + skipped + max).collect()
+            start + skipped..start + skipped + max
         }
+    }
+
+    /// Returns the members with some ranks, in the order of the reply.
+    fn members<'b>(&self, set: &'b SortedSet, ranks: Range<usize>) -> impl Iterator<Item = (&'b [u8], f64)> {
+        let mut members = set.range(ranks);
+        std::iter::from_fn(move || if self.is_reversed { members.next_back() } else { members.next() })
     }
 }
 
@@ -160,15 +167,18 @@ fn count(number: i64) -> usize {
 /// Replies with a range. `form` is the order that the name of the command says.
 pub(crate) fn range(store: &Store, args: Args<'_>, form: Option<(By, bool)>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&args[1..], form, false)?;
-    let members = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| query.members(set));
-    write_entries(members.len(), members, query.with_scores, out);
+    let empty = SortedSet::default();
+    let set = store.part::<SortedSet>(args[0])?.unwrap_or(&empty);
+    let ranks = query.ranks(set);
+    write_entries(ranks.len(), query.members(set, ranks), query.with_scores, out);
     Ok(())
 }
 
 pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&args[2..], None, true)?;
-    let members = store.part::<SortedSet>(args[1])?.map_or_else(Vec::new, |set| query.members(set));
-    keep_scores(store, args[0], &owned(members), out)
+    let set = store.part::<SortedSet>(args[1])?;
+    let members = set.map_or_else(Vec::new, |set| owned(query.members(set, query.ranks(set))));
+    keep_scores(store, args[0], &members, out)
 }
 
 pub(crate) fn count_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
@@ -180,7 +190,7 @@ pub(crate) fn count_range(store: &mut Store, args: Args<'_>, by: By, out: &mut d
 pub(crate) fn remove_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     let set = store.part::<SortedSet>(args[0])?;
-    let members = owned(set.into_iter().flat_map(|set| set.range(ends.ranks(set, false))));
+    let members = set.map_or_else(Vec::new, |set| owned(set.range(ends.ranks(set, false))));
     remove(store, args[0], &members);
     reply(out, members.len())
 }

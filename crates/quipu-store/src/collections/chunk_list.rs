@@ -1,0 +1,295 @@
+//! The [chunks](super::chunk) of a large list or stream, in order.
+//!
+//! A chunk can only be decoded from its start. Queues work at both ends, so the list caches two places in its
+//! last chunk: the end for pushes, and a bookmark shortly before it for pops.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use super::block::{BYTES, ENTRIES};
+use super::chunk::{ChunkCursor, Element, Elements, Encoder, SimplePosition, splice};
+use super::slab::Slab;
+
+/// The number of pops after which the last chunk is decoded again for a new bookmark. It is the square root
+/// of a chunk's length, which balances that work against the decoding from the bookmark on.
+const STRIDE: usize = ENTRIES.isqrt();
+
+#[derive(Clone)]
+pub(crate) struct ChunkList<S: SimplePosition> {
+    /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
+    cells: Slab<Vec<u8>>,
+    /// The cells of the chunks, each with the number of its elements, in order.
+    order: VecDeque<(u32, usize)>,
+    len: usize,
+    /// The last element, if cached, and the state to which the next one is compared.
+    last: Option<(S, S::Last)>,
+    /// A place in the last chunk. It is the start unless there were pops.
+    bookmark: ChunkCursor<S>,
+}
+
+/// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
+pub(super) fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool {
+    let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
+    new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
+}
+
+/// Reading.
+impl<S: SimplePosition> ChunkList<S> {
+    /// Returns the number of elements.
+    pub(super) const fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Returns the number of chunks.
+    pub(super) fn chunks(&self) -> usize {
+        self.order.len()
+    }
+
+    /// Returns the number of elements of each chunk.
+    pub(super) fn lengths(&self) -> impl Iterator<Item = usize> {
+        self.order.iter().map(|(_, count)| *count)
+    }
+
+    /// Returns one more than the highest cell in use.
+    pub(super) fn end(&self) -> usize {
+        self.cells.end()
+    }
+
+    #[inline]
+    pub(super) fn cell(&self, cell: u32) -> &[u8] {
+        self.cells.get(cell).map_or(&[], Vec::as_slice)
+    }
+
+    #[inline]
+    pub(super) fn chunk(&self, at: usize) -> &[u8] {
+        self.order.get(at).map_or(&[], |(cell, _)| self.cell(*cell))
+    }
+
+    pub(super) fn cached_last(&self) -> Option<S> {
+        self.last.map(|(last, _)| last)
+    }
+
+    /// Returns the chunk and the place of the element at an index.
+    pub(super) fn find_index(&self, index: usize) -> (usize, ChunkCursor<S>) {
+        let (mut chunk, mut before) = (0, 0);
+        if index < self.len / 2 {
+            for count in self.lengths() {
+                if before + count > index {
+                    break;
+                }
+                (chunk, before) = (chunk + 1, before + count);
+            }
+        } else {
+            (chunk, before) = (self.order.len(), self.len);
+            for (_, count) in self.order.iter().rev() {
+                if before <= index {
+                    break;
+                }
+                (chunk, before) = (chunk - 1, before - count);
+            }
+        }
+        let index = index - before;
+        let has_bookmark = self.is_last(chunk) && self.bookmark.index <= index;
+        let start = if has_bookmark { self.bookmark } else { ChunkCursor::start() };
+        (chunk, start.advanced(self.chunk(chunk), index - start.index))
+    }
+
+    /// Returns the chunk and the place for a position, and whether there is an element.
+    pub(super) fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
+        if self.bookmark.index > 0 {
+            let last = self.order.len() - 1;
+            let (cursor, is_there) = self.bookmark.advanced_to(self.chunk(last), position);
+            if is_there || cursor.index > self.bookmark.index {
+                return (last, cursor, is_there);
+            }
+        }
+        let head = Elements::<S>::new(self.chunk(0)).next().map(|head| head.compare(position));
+        if let Some(order) = head.filter(|order| order.is_ge()) {
+            return (0, ChunkCursor::start(), order.is_eq());
+        }
+        let chunk = self.chunk_of(position);
+        let (cursor, is_there) = ChunkCursor::start().advanced_to(self.chunk(chunk), position);
+        (chunk, cursor, is_there)
+    }
+
+    /// Returns the last chunk that begins at a position or before it, or the first one.
+    pub(super) fn chunk_of(&self, position: &S::Position) -> usize {
+        self.chunk_by(&|first| first.compare(position).is_le())
+    }
+
+    /// Returns the last chunk whose first element passes a test, or the first chunk.
+    pub(super) fn chunk_by(&self, test: &dyn Fn(&Element<'_, S>) -> bool) -> usize {
+        let passes = |(cell, _): &(u32, usize)| {
+            Elements::new(self.cell(*cell)).next().is_some_and(|first| test(&first))
+        };
+        // Most searches end in the last or the first chunk.
+        let later = match (self.order.back(), self.order.get(1)) {
+            (Some(last), Some(_)) if passes(last) => self.order.len(),
+            (_, Some(second)) if passes(second) => self.order.partition_point(passes),
+            _ => 1,
+        };
+        later.saturating_sub(1)
+    }
+
+    fn is_last(&self, chunk: usize) -> bool {
+        chunk + 1 == self.order.len()
+    }
+}
+
+/// Changes.
+impl<S: SimplePosition> ChunkList<S> {
+    /// Creates a list of one chunk with `count` elements.
+    pub(super) fn of(chunk: Vec<u8>, count: usize) -> Self {
+        let mut cells = Slab::default();
+        let order = (count > 0).then(|| (cells.insert(chunk), count)).into_iter().collect();
+        Self { cells, order, len: count, last: None, bookmark: ChunkCursor::start() }
+    }
+
+    /// Takes the chunk out, if there is only one and it is not too large. The list is then of no use.
+    pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
+        let (cell, _) = self.order.front().filter(|(_, count)| *count == self.len && *count <= ENTRIES)?;
+        self.cells.get_mut(*cell).filter(|chunk| chunk.len() <= BYTES).map(std::mem::take)
+    }
+
+    /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
+    pub(super) fn replace(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
+        let Some(&(cell, count)) = self.order.get(chunk) else { return self.insert(chunk, new) };
+        let Some(bytes) = self.cells.get_mut(cell) else { return };
+        let removed = old.end.index - old.start.index;
+        if has_room(bytes, count - removed, new) {
+            if chunk == 0 && old.end.index == 0 {
+                // More pushes to the head will follow. The chunk is shrunk when it is full.
+                bytes.reserve(new.iter().map(Element::size).sum());
+            }
+            return self.replace_here(chunk, old, new);
+        }
+        if removed > 0 {
+            self.replace_here(chunk, old, &[]);
+            self.drop_empty(chunk..chunk + 1);
+            return self.replace(chunk, &(old.start..old.start), new);
+        }
+        bytes.shrink_to_fit();
+        match old.start.index {
+            0 => self.insert(chunk, new),
+            at if at == count => self.insert(chunk + 1, new),
+            at => {
+                // Further elements often come to the same place.
+                let half = count / 2;
+                self.split(chunk, half);
+                let (chunk, at) = if at > half { (chunk + 1, at - half) } else { (chunk, at) };
+                let cursor = ChunkCursor::start().advanced(self.chunk(chunk), at);
+                self.replace(chunk, &(cursor..cursor), new);
+            }
+        }
+    }
+
+    /// Adds elements at the end. Returns false if that is not their place.
+    pub(super) fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
+        let Some((cell, count)) = self.order.back_mut() else { return false };
+        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
+        if self.last.is_none() {
+            let mut rest = Elements::at(chunk, self.bookmark);
+            if let Some(Element::Simple { at, .. }) = rest.by_ref().last() {
+                self.last = Some((at, rest.cursor().last));
+            }
+        }
+        let Some((_, last)) = self.last.filter(|(at, _)| elements[0].compare(&(*at).into()).is_gt()) else {
+            return false;
+        };
+        if !has_room(chunk, *count, elements) {
+            chunk.shrink_to_fit();
+            self.insert(self.order.len(), elements);
+            return true;
+        }
+        let mut writer = Encoder::after(std::mem::take(chunk), last);
+        for element in elements {
+            writer.add(element);
+        }
+        self.last = match elements.last() {
+            Some(Element::Simple { at, .. }) => Some((*at, writer.last())),
+            _ => None,
+        };
+        *chunk = writer.bytes;
+        *count += elements.len();
+        self.len += elements.len();
+        true
+    }
+
+    /// Replaces elements of a chunk. If it becomes empty, [`ChunkList::drop_empty`] must follow.
+    pub(super) fn replace_here(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
+        let is_last = self.is_last(chunk);
+        let (cell, count) = &mut self.order[chunk];
+        let Some(bytes) = self.cells.get_mut(*cell) else { return };
+        let removed = old.end.index - old.start.index;
+        let is_pop = new.is_empty() && old.end.index == *count;
+        *count = *count + new.len() - removed;
+        self.len = self.len + new.len() - removed;
+        if *count == 0 {
+            self.cells.take(*cell);
+        } else {
+            splice(bytes, old, new);
+        }
+        if !is_last {
+            return;
+        }
+        self.last = None;
+        let is_valid = self.bookmark.index < old.start.index;
+        if is_pop && !(is_valid && old.start.index <= self.bookmark.index + 2 * STRIDE) {
+            let index = old.start.index.saturating_sub(STRIDE);
+            self.bookmark = ChunkCursor::start().advanced(self.chunk(chunk), index);
+        } else if !is_valid {
+            self.bookmark = ChunkCursor::start();
+        }
+    }
+
+    /// Drops the empty ones of some chunks. This takes constant time for each at the ends of the list.
+    pub(super) fn drop_empty(&mut self, chunks: Range<usize>) {
+        if chunks.clone().any(|chunk| self.order[chunk].1 == 0) {
+            let left: Vec<_> = self.order.drain(chunks.clone()).filter(|(_, count)| *count > 0).collect();
+            left.into_iter().rev().for_each(|chunk| self.order.insert(chunks.start, chunk));
+        }
+    }
+
+    /// Inserts chunks of these elements before a chunk.
+    fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
+        if chunk == self.order.len() {
+            self.forget_last_chunk();
+        }
+        let mut writer = Encoder::new();
+        let mut count = 0;
+        for (at, element) in elements.iter().enumerate() {
+            writer.add(element);
+            count += 1;
+            let next = elements.get(at + 1..at + 2);
+            if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
+                let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
+                bytes.shrink_to_fit();
+                self.order.insert(chunk, (self.cells.insert(bytes), count));
+                (chunk, count) = (chunk + 1, 0);
+            }
+        }
+        self.len += elements.len();
+    }
+
+    /// Moves the elements of a chunk from an index on to a chunk of their own.
+    fn split(&mut self, chunk: usize, at: usize) {
+        self.forget_last_chunk();
+        let (cell, count) = self.order[chunk];
+        let Some(bytes) = self.cells.get_mut(cell) else { return };
+        let middle = ChunkCursor::<S>::start().advanced(bytes, at);
+        let mut rest = Elements::at(bytes, middle);
+        let mut writer = Encoder::new();
+        rest.by_ref().for_each(|element| writer.add(&element));
+        let end = rest.cursor();
+        splice(bytes, &(middle..end), &[]);
+        bytes.shrink_to_fit();
+        writer.bytes.shrink_to_fit();
+        self.order[chunk].1 = at;
+        self.order.insert(chunk + 1, (self.cells.insert_above(cell, writer.bytes), count - at));
+    }
+
+    /// Drops the cached places, because another chunk may become the last one.
+    fn forget_last_chunk(&mut self) {
+        (self.last, self.bookmark) = (None, ChunkCursor::start());
+    }
+}
