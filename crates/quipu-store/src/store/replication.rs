@@ -313,7 +313,7 @@ impl Store {
         let mut names = Vec::with_capacity(PREFETCHED);
         for batch in changes[skipped..].chunks(PREFETCHED) {
             names.clear();
-            names.extend(batch.iter().map(|change| [change.key(), change.field().unwrap_or_default()]));
+            names.extend(batch.iter().map(|change| [change.key(), change.member()]));
             self.keys.find_cells(&names);
             for (index, (change, number)) in batch.iter().zip(&mut numbers).enumerate() {
                 self.keys.expect_cell(index);
