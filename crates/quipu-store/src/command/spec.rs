@@ -13,6 +13,9 @@ use crate::database::RESERVED;
 use crate::protocol::{Args, ErrorReply, Output, is};
 use crate::store::Store;
 
+/// Maximum length of a call that takes microseconds, if its time depends on the number of arguments.
+const FEW_ARGS: usize = 8;
+
 /// A command. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
 #[derive(Clone, Copy)]
 pub struct CommandSpec {
@@ -308,6 +311,13 @@ impl CommandSpec {
     #[inline]
     pub const fn is_quick(&self) -> bool {
         self.has(flag::CONSTANT | flag::NO_QUEUE)
+    }
+
+    /// Returns true if a call with so many arguments, its name included, takes microseconds.
+    #[inline]
+    pub const fn is_quick_with(&self, args: usize) -> bool {
+        // The further argument of a pop is a count.
+        self.is_quick() || self.has(flag::FAST) && args <= if self.grows { FEW_ARGS } else { 2 }
     }
 
     /// Returns true if the command can need more memory, by itself or through a script.

@@ -124,7 +124,7 @@ impl Session {
         let command = call.command;
         let start = self.out.bytes.len();
         let is_timed = server.command_stats.count(command)
-            || server.slow.measures(command.is_quick())
+            || server.slow.measures(command.is_quick_with(call.args.len()))
             || server.global.latency.is_on();
         if is_timed || server.global.tracking.is_on() || !server.monitors.is_empty() {
             self.run_observed(server, call, is_timed);
