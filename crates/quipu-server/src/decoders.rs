@@ -169,7 +169,7 @@ impl FuzzSite {
 
     fn take_frame(&mut self, frame: &[u8]) {
         // Damaged frames are expected to cause errors.
-        let _ = self.causal_buffer.receive(&mut self.store, with_format(frame));
+        let _ = self.causal_buffer.receive(&mut self.store, with_format(frame).into());
     }
 
     fn take(&mut self, message: &Message<'_>) {
@@ -264,7 +264,7 @@ impl FuzzSite {
 fn snapshot_chunks(store: &mut Store, size: usize) -> Vec<Vec<u8>> {
     let first = store.snapshot_chunk(Cursor::default(), size);
     let chunks = successors(Some(first), |(_, next)| next.map(|cursor| store.snapshot_chunk(cursor, size)));
-    chunks.map(|(chunk, _)| chunk).collect()
+    chunks.map(|(chunk, _)| chunk.into_vec()).collect()
 }
 
 /// Replaces the first byte by the current format, so that inputs of earlier versions remain useful.
@@ -327,7 +327,7 @@ fn example_frames() -> (Vec<Vec<u8>>, Store) {
         site.store.fold_earlier_incarnations(&version);
         for command in COMMANDS.split('|') {
             site.call(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-            frames.extend(site.store.take_frames().map(|frame| frame.bytes));
+            frames.extend(site.store.take_frames().map(|frame| frame.bytes.into_vec()));
         }
     }
     (frames, site.store)

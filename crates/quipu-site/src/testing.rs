@@ -136,7 +136,7 @@ impl Host {
 
     pub(crate) fn send(&mut self, to: &str, room: usize) -> Vec<Vec<u8>> {
         let message = |effect| match effect {
-            Effect::Send(_, message) => Some(message),
+            Effect::Send(_, message) => Some(message.into_vec()),
             Effect::Unlink(_, reason) => panic!("{reason:?}"),
             _ => None,
         };

@@ -52,6 +52,7 @@
 //! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact
 //!   decimals, the numbers of formats, and the stored names of keys.
 //! - `mode.rs`, `presets.rs`: the consistency modes, and those that well-known packages need.
+//! - `buffer/`: buffers that pass large values on without copying them.
 //! - `causal/`: who made a change, and what its author had seen. `collections/`: compact containers.
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
@@ -66,6 +67,7 @@
 //! `store/tests.rs` checks random executions of three sites against a specification of counters.
 
 mod blocking;
+mod buffer;
 mod causal;
 mod collections;
 mod command;
@@ -92,6 +94,7 @@ mod types;
 mod varint;
 
 pub use blocking::{Wanted, with_places};
+pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
     Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing, Section,

@@ -172,7 +172,7 @@ impl StoreNode {
         }
         if !self.lacks_incarnation {
             for (frame, _) in new {
-                cx.persist(Record(frame.bytes.clone()));
+                cx.persist(Record(frame.bytes.to_vec()));
             }
         }
         self.persisted = self.wal.frames.len();
@@ -188,7 +188,7 @@ impl StoreNode {
         self.site.step(input, &mut self.wal, clocks(cx), &mut effects);
         self.persist(cx);
         let message = |effect| match effect {
-            Effect::Send(_, message) => Some(message),
+            Effect::Send(_, message) => Some(message.into_vec()),
             // All nodes know each other, and the WAL is kept forever.
             _ => None,
         };

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_store::Output;
+use quipu_store::{Output, SharedBytes};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
@@ -17,6 +17,7 @@ use super::pipeline::{OUTPUT, Stop, execute};
 use super::session::Session;
 use super::wait_for::WaitFor;
 use crate::net::framing::first_message;
+use crate::net::resp::{Request, parse};
 use crate::net::stream::{Accepted, ReadEnd};
 use crate::registry::{Block, Buffer, Client, Outgoing, Push};
 use crate::replication::handshake::{self, Transport};
@@ -207,9 +208,9 @@ impl<'a> Connection<'a> {
                 let limit = self.session.client().reply_limit(server.global.config.max_memory);
                 self.session.out().set_limit(self.outgoing.room(limit));
                 self.session.collect_results(&mut server);
-                let (executed, stop) = execute(&mut server, self.session, &self.input.bytes[done..]);
+                let (executed, stop) =
+                    self.input.lend(&mut done, &mut |input| execute(&mut server, self.session, input));
                 self.session.send_forwarded(&mut server);
-                done += executed;
                 server.global.counters.input += executed as u64;
                 self.session.hand_over(&mut server, self.outgoing);
                 stop
@@ -400,6 +401,9 @@ impl<'a> Connection<'a> {
     }
 }
 
+/// Executes the commands at the beginning of an input. Returns the number of bytes that they take.
+type Execute<'a> = dyn FnMut(&[u8]) -> (usize, Stop) + 'a;
+
 /// The bytes that a client has sent, and that are not executed yet.
 struct InputBuffer<'a> {
     reader: &'a mut ReadEnd,
@@ -421,6 +425,40 @@ impl InputBuffer<'_> {
         }
         self.client.buffers.set(Buffer::Input, self.bytes.len());
         Ok(count)
+    }
+
+    /// Lets `execute` run the commands after the position `done`, and advances that position.
+    #[inline]
+    fn lend(&mut self, done: &mut usize, execute: &mut Execute<'_>) -> (usize, Stop) {
+        if self.bytes.len() >= SharedBytes::MIN && *done == 0 && self.is_large_value() {
+            return self.share(execute);
+        }
+        let (executed, stop) = execute(&self.bytes[*done..]);
+        *done += executed;
+        (executed, stop)
+    }
+
+    /// Returns true if most of the input is one complete command with an argument that can be shared.
+    #[cold]
+    fn is_large_value(&self) -> bool {
+        let Request::Command(args, length) = parse(&self.bytes, true) else { return false };
+        length > self.bytes.len() / 2 && args.iter().any(|arg| arg.len() >= SharedBytes::MIN)
+    }
+
+    /// Lets the store and the frames keep the buffer, and removes the executed commands from the input.
+    #[cold]
+    fn share(&mut self, execute: &mut Execute<'_>) -> (usize, Stop) {
+        // The buffer must not be left out of the used memory twice.
+        self.client.buffers.set(Buffer::Input, 0);
+        let input = SharedBytes::new(std::mem::take(&mut self.bytes));
+        let (executed, stop) = execute(&input);
+        self.bytes = match executed {
+            0 => input.try_into_vec().unwrap_or_else(|input| input.to_vec()),
+            _ => input[executed..].to_vec(),
+        };
+        self.bytes.reserve_exact(INITIAL_INPUT);
+        self.client.buffers.set(Buffer::Input, self.bytes.len());
+        (executed, stop)
     }
 
     /// Keeps reading until the client sends no more. Pauses for ever once the input has the size `max`.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use quipu_site::Class;
+use quipu_store::Rope;
 use serde_bytes::Bytes;
 
 use crate::net::framing::frame;
@@ -21,7 +22,7 @@ const SHARING: [Class; 3] = [Class::PubSub, Class::Request, Class::Data];
 
 #[derive(Default)]
 struct SendQueue {
-    messages: VecDeque<Vec<u8>>,
+    messages: VecDeque<Rope>,
     /// The number of bytes of the first message that were sent.
     offset: usize,
     memory: usize,
@@ -40,9 +41,9 @@ pub(crate) struct SendQueues {
     /// The beginning of a frame that the other end has in part, and the length of that part.
     resume: Option<(Vec<u8>, usize)>,
     /// The Pub/Sub messages whose writes may not be committed yet. They already count for their queue.
-    unstamped: Vec<Vec<u8>>,
+    unstamped: Vec<Rope>,
     /// The Pub/Sub messages in flight, each with its end position. They still count for their queue.
-    unacked: VecDeque<(u64, Vec<u8>)>,
+    unacked: VecDeque<(u64, Rope)>,
 }
 
 impl SendQueues {
@@ -50,7 +51,8 @@ impl SendQueues {
         Self { sends_whole: !has_chunks, ..Self::default() }
     }
 
-    pub(crate) fn push(&mut self, class: Class, message: Vec<u8>) {
+    pub(crate) fn push(&mut self, class: Class, message: impl Into<Rope>) {
+        let message = message.into();
         let queue = &mut self.by_class[class as usize];
         queue.memory += memory_of(&message);
         queue.small += small_memory_of(&message);
@@ -59,6 +61,7 @@ impl SendQueues {
 
     /// Adds a Pub/Sub message that may be sent after the next [stamp](Self::stamp).
     pub(crate) fn push_unstamped(&mut self, message: Vec<u8>) {
+        let message = message.into();
         self.by_class[Class::PubSub as usize].memory += memory_of(&message);
         self.unstamped.push(message);
     }
@@ -67,7 +70,11 @@ impl SendQueues {
     pub(crate) fn stamp(&mut self, stamp: Option<Vec<u8>>) {
         let messages = std::mem::take(&mut self.unstamped);
         self.by_class[Class::PubSub as usize].memory -= messages.iter().map(memory_of).sum::<usize>();
-        stamp.into_iter().chain(messages).for_each(|message| self.push(Class::PubSub, message));
+        stamp
+            .into_iter()
+            .map(Rope::from)
+            .chain(messages)
+            .for_each(|message| self.push(Class::PubSub, message));
     }
 
     pub(crate) const fn has_unstamped(&self) -> bool {
@@ -136,7 +143,9 @@ impl SendQueues {
     /// Returns the Pub/Sub messages that the other end has not acknowledged.
     pub(crate) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
         let sent = self.unacked.iter().map(|(_, message)| message);
-        sent.chain(&self.by_class[Class::PubSub as usize].messages).chain(&self.unstamped).map(Vec::as_slice)
+        sent.chain(&self.by_class[Class::PubSub as usize].messages)
+            .chain(&self.unstamped)
+            .map(|message| &**message)
     }
 
     /// Appends the next message or chunk of a class.
@@ -150,9 +159,10 @@ impl SendQueues {
                 queue.offset == 0 && message.starts_with(prefix) && *received < message.len()
             };
             let offset = self.resume.take_if(is_known).map_or(queue.offset, |(_, received)| received);
-            queue.offset = message.len().min(offset + CHUNK);
+            let piece = message.piece_at(offset);
+            let bytes = Bytes::new(&piece[..piece.len().min(CHUNK)]);
+            queue.offset = offset + bytes.len();
             let length = message.len() as u64;
-            let bytes = Bytes::new(&message[offset..queue.offset]);
             let chunk = Signal::Chunk { class: class as u8, offset: offset as u64, length, bytes };
             let batch = frame(batch, &chunk.encode())?;
             if queue.offset < message.len() {
@@ -176,10 +186,10 @@ impl SendQueues {
     }
 }
 
-const fn small_memory_of(message: &Vec<u8>) -> usize {
+fn small_memory_of(message: &Rope) -> usize {
     if message.len() <= CHUNK { memory_of(message) } else { 0 }
 }
 
-const fn memory_of(message: &Vec<u8>) -> usize {
-    OVERHEAD + message.capacity()
+fn memory_of(message: &Rope) -> usize {
+    OVERHEAD + message.memory()
 }

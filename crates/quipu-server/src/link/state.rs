@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Audience, Backlog, Class, Message, Publication, Reason, TopicKind};
+use quipu_store::Rope;
 use tokio::sync::Notify;
 
 use super::chunks::Chunks;
@@ -114,7 +115,7 @@ pub(crate) enum Received {
     /// A published message, a stamp or a barrier. They keep their order.
     PubSub(Vec<u8>),
     /// A complete message for the site.
-    Message(Vec<u8>),
+    Message(Rope),
 }
 
 impl Link {
@@ -212,11 +213,12 @@ impl Link {
     }
 
     /// Queues a message of the site.
-    pub(crate) fn send(&mut self, message: Vec<u8>) {
-        let class = Class::of(&message);
+    pub(crate) fn send(&mut self, message: Rope) {
+        let beginning = message.piece_at(0);
+        let class = Class::of(beginning);
         if !self.has_signals && message.len() > MAX_WHOLE {
             self.fail("a message exceeds 1 GB, which the site's release cannot receive: install the newer Quipu there");
-        } else if !(Message::is_periodic(&message) && self.queues.memory_of(class) >= MAX_PERIODIC) {
+        } else if !(Message::is_periodic(beginning) && self.queues.memory_of(class) >= MAX_PERIODIC) {
             self.queues.push(class, message);
         }
     }
@@ -384,7 +386,7 @@ impl Link {
             self.is_closing = false;
             return Ok(Received::PubSub(message));
         }
-        Ok(Received::Message(message))
+        Ok(Received::Message(Rope::sharing(message)))
     }
 
     /// Handles a signal. Returns `None` for one that has its place among the published messages.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Effect, Input, Publication, Site, SnapshotStep, Wal};
-use quipu_store::Mode;
+use quipu_store::{Mode, Rope};
 
 use super::Shard;
 use super::backlog::max_unsynced;
@@ -211,11 +211,11 @@ impl Shard {
         }
     }
 
-    fn send(&mut self, global: &mut Global, name: NodeName, message: Vec<u8>) {
+    fn send(&mut self, global: &mut Global, name: NodeName, message: Rope) {
         global.counters.sent_to_sites += message.len() as u64;
         if self.site.only_reads() {
             if let Some(session) = self.nats() {
-                session.ask(name.as_str(), message);
+                session.ask(name.as_str(), message.into_vec());
             }
         } else if let Some(link) = self.links.get_mut(name) {
             link.send(message);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_site::{Input, Refusal};
-use quipu_store::Policy;
+use quipu_store::{Policy, SharedBytes};
 use tokio::sync::Notify;
 
 use super::Shard;
@@ -65,9 +65,9 @@ impl Shard {
         (self.links.memory() + self.held_messages.memory() + feeds) as u64
     }
 
-    /// Returns the memory of the changes on their way to the WAL, in bytes.
+    /// Returns the memory of the changes on their way to the WAL, and of large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.site.store.outbox.unsent_memory() + self.wal.memory()) as u64
+        (self.site.store.outbox.unsent_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
     }
 
     #[inline]

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use quipu_site::SnapshotStep;
 use quipu_site::data_dir::{Synced, WalWriter};
+use quipu_store::Rope;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
@@ -54,7 +55,7 @@ const MAX_UNSYNCED: u64 = 64 << 20;
 /// A job for the thread that writes the WAL.
 enum DiskJob {
     /// Append these records. With `--fsync always`, the flag says that a client waits for the sync.
-    Append(Vec<u8>, bool),
+    Append(Rope, bool),
     /// Sync everything, regardless of the configuration, and confirm it.
     Sync(Sender<()>),
 }
@@ -189,13 +190,13 @@ impl Disk {
         spawn_thread(move || compactor.run(&compactor_inbox));
         if problem.is_some() {
             // The thread repeats what has failed.
-            disk.send(DiskJob::Append(Vec::new(), false));
+            disk.send(DiskJob::Append(Rope::default(), false));
         }
         disk
     }
 
     /// Appends records to the WAL, emptying the buffer. `is_urgent` means that a client waits for it.
-    pub(crate) fn append(&self, records: &mut Vec<u8>, is_urgent: bool) {
+    pub(crate) fn append(&self, records: &mut Rope, is_urgent: bool) {
         let state = &self.state;
         state.sent.fetch_add(records.len() as u64, Ordering::Relaxed);
         // A write would wait for a sync that is running. The thread also repeats what fails.

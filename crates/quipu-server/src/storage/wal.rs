@@ -8,7 +8,7 @@ use std::io;
 
 use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
 use quipu_site::{Entry, Wal};
-use quipu_store::{Frame, keys_of, ordered};
+use quipu_store::{Frame, Rope, keys_of, ordered};
 
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, OpenFile};
@@ -24,11 +24,14 @@ pub(crate) struct FileWal {
     segments: Vec<u64>,
     end: u64,
     /// Records that were appended since the latest [`FileWal::write`].
-    unwritten: Vec<u8>,
+    unwritten: Rope,
     /// The position up to which clients have waited for the WAL.
     awaited: u64,
     recent: VecDeque<CachedFrame>,
+    /// The memory of the recent frames, without their shared values.
     recent_bytes: usize,
+    /// The end of each recent frame that has shared values, and their length.
+    shared: VecDeque<(u64, usize)>,
     /// The latest frame that was read from a file, and that file.
     read: Option<CachedFrame>,
     open: Option<(u64, OpenFile)>,
@@ -50,10 +53,11 @@ impl FileWal {
             segments: disk.segments(),
             disk,
             end,
-            unwritten: Vec::new(),
+            unwritten: Rope::default(),
             awaited: end,
             recent: VecDeque::new(),
             recent_bytes: 0,
+            shared: VecDeque::new(),
             read: None,
             open: None,
         }
@@ -78,9 +82,10 @@ impl FileWal {
         let synced = self.disk.synced();
         while let Some(&CachedFrame { next, ref frame, .. }) = self.recent.front()
             && next <= synced
-            && (next <= needed || self.recent_bytes > MAX_CACHED)
+            && (next <= needed || self.recent_bytes + self.shared_after(0) > MAX_CACHED)
         {
-            self.recent_bytes -= frame.bytes.capacity();
+            self.recent_bytes -= frame.bytes.memory();
+            self.shared.pop_front_if(|(end, _)| *end == next);
             self.recent.pop_front();
         }
         self.read.take_if(|cached| cached.next <= needed);
@@ -89,12 +94,13 @@ impl FileWal {
         }
     }
 
-    /// Returns the memory that frames take, in bytes. The disk's thread has a copy of unsynced ones.
+    /// Returns the memory that frames take, without shared values. The disk's thread has a copy of unsynced ones.
     pub(crate) fn memory(&self) -> usize {
-        let unsynced = self.end.saturating_sub(self.disk.synced()).max(self.disk.memory());
-        let unsynced = usize::try_from(unsynced).unwrap_or(0);
-        let frames = self.recent_bytes + self.read.as_ref().map_or(0, |read| read.frame.bytes.capacity());
-        self.unwritten.capacity() + self.recent.capacity() * size_of::<CachedFrame>() + frames + unsynced
+        let synced = self.disk.synced();
+        let unsynced = self.end.saturating_sub(synced + self.shared_after(synced) as u64);
+        let unsynced = usize::try_from(unsynced.max(self.disk.memory())).unwrap_or(0);
+        let frames = self.recent_bytes + self.read.as_ref().map_or(0, |read| read.frame.bytes.memory());
+        self.unwritten.memory() + self.recent.capacity() * size_of::<CachedFrame>() + frames + unsynced
     }
 
     /// Returns the keys that frames change which the operating system does not have.
@@ -111,6 +117,11 @@ impl FileWal {
             self.segments.drain(..count);
             self.disk.drop_before(until);
         }
+    }
+
+    /// Returns the length of the shared values in the recent frames after a position.
+    fn shared_after(&self, position: u64) -> usize {
+        self.shared.iter().filter(|(end, _)| *end > position).map(|(_, length)| length).sum()
     }
 
     /// Lists the segments again. Some that this side no longer needs may not be deleted yet.
@@ -137,7 +148,7 @@ impl FileWal {
         };
         let bytes = read_record(file, position - base)?;
         let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
-        let frame = Frame::from_bytes(record.to_vec()).map_err(io::Error::other)?;
+        let frame = Frame::from_bytes(record).map_err(io::Error::other)?;
         Ok(CachedFrame { position, next: position + bytes.len() as u64, since: 0, frame })
     }
 }
@@ -176,7 +187,10 @@ impl Wal for FileWal {
     fn append(&mut self, frame: Frame, now: u64) {
         append_record(&mut self.unwritten, &frame.bytes);
         let next = self.end + (HEAD + frame.bytes.len()) as u64;
-        self.recent_bytes += frame.bytes.capacity();
+        self.recent_bytes += frame.bytes.memory();
+        if let length @ 1.. = frame.bytes.shared_len() {
+            self.shared.push_back((next, length));
+        }
         self.recent.push_back(CachedFrame { position: self.end, next, since: now, frame });
         self.end = next;
         if self.recent_bytes > MAX_CACHED {

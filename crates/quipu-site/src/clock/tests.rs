@@ -112,7 +112,7 @@ impl Cluster {
                     let to = (0..self.hosts.len()).find(|other| name(*other) == to).unwrap();
                     let is_reading = matches!(Message::decode(&message), Some(Message::Clock(_)));
                     assert!(!is_reading || self.hosts[to].format == FORMAT);
-                    self.network.push_back((self.now + self.delay, at, to, message));
+                    self.network.push_back((self.now + self.delay, at, to, message.into_vec()));
                 }
                 Effect::LinkState(_, state) => self.has_warned |= state == CLOCKS_DIFFER,
                 _ => {}

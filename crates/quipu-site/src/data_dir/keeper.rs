@@ -2,9 +2,11 @@
 
 use std::io;
 
+use quipu_store::Rope;
+
 use super::manifest::{Manifest, file_name};
-use super::record::record;
-use super::{File, Files};
+use super::record::{HEAD, append_record};
+use super::{File, Files, append_rope};
 
 /// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
@@ -42,11 +44,12 @@ impl<F: Files> Keeper<F> {
     }
 
     /// Appends a part to the snapshot. After an error it is given up, and the WAL still has everything.
-    pub fn add_part(&mut self, part: &[u8]) {
+    pub fn add_part(&mut self, part: &Rope) {
         if let Some((file, size)) = &mut self.snapshot {
-            let record = record(part);
+            let mut record = Rope::with_capacity(HEAD + part.owned_len());
+            append_record(&mut record, part);
             *size += record.len() as u64;
-            if let Err(error) = file.append(&record) {
+            if let Err(error) = append_rope(file, &record, 0) {
                 self.give_up(error);
             }
         }

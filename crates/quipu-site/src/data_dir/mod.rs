@@ -31,6 +31,8 @@ mod writer;
 
 use std::io;
 
+use quipu_store::Rope;
+
 pub use backup::backup;
 pub use identity::{identify, is_behind, mark_behind};
 pub use keeper::Keeper;
@@ -94,17 +96,27 @@ fn distance(from: u64, to: u64) -> usize {
 }
 
 fn read_all(file: &impl File) -> io::Result<Vec<u8>> {
+    read_from(file, 0)
+}
+
+fn read_from(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = 0;
     loop {
-        bytes.resize(length + PART.max(length), 0);
-        let read = file.read(length as u64, &mut bytes[length..])?;
+        // Zeros beyond the end of the file would take memory too.
+        bytes.resize(length + PART.max(length / 16), 0);
+        let read = file.read(at + length as u64, &mut bytes[length..])?;
         if read == 0 {
             bytes.truncate(length);
             return Ok(bytes);
         }
         length += read;
     }
+}
+
+/// Appends the bytes of a rope from an offset on. After an error, some of them may have been written.
+fn append_rope(file: &impl File, rope: &Rope, offset: usize) -> io::Result<()> {
+    rope.pieces(offset).try_for_each(|piece| file.append(piece))
 }
 
 /// Minimum number of bytes that are read at a time.

@@ -3,11 +3,11 @@
 use std::{fmt, io};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{FrameError, Store};
+use quipu_store::{FrameError, Rope, Store};
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
-use super::{File, Files, Tail, distance, read_all, replace};
+use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
 use crate::replica::CausalBuffer;
 use crate::site::Opened;
 
@@ -87,38 +87,55 @@ impl Found {
             if next.is_some_and(|next| next <= self.content.last_snapshot) {
                 continue;
             }
-            let name = file_name("log", base);
-            let bytes = files
-                .open(&name)
-                .and_then(|file| read_all(&file))
-                .map_err(|error| OpenError::File(name.clone(), error))?;
-            // What follows in this file was lost or written again.
-            let max = next.map_or(bytes.len(), |next| bytes.len().min(distance(base, next)));
-            let (frames, good) = records(&bytes[..max]);
-            let end = base + good as u64;
-            if end < next.unwrap_or(least) || next.is_none() && is_damaged(files, &bytes, good) {
-                return Err(OpenError::Damaged(name, good as u64));
-            }
-            for frame in frames {
-                let replayed = self.content.waiting.replay(&mut self.content.store, frame.to_vec());
-                replayed.map_err(|error| OpenError::Unreadable(name.clone(), error))?;
-            }
-            if next.is_none() {
-                self.keep_unsynced(&bytes, base, good, least);
-            }
+            self.replay_segment(files, base, next, least)?;
         }
         Ok(())
     }
 
-    /// Keeps what may not be on disk yet, for the writer. Nothing after an incomplete write was confirmed.
-    fn keep_unsynced(&mut self, bytes: &[u8], base: u64, good: usize, synced: u64) {
-        self.is_torn = good < bytes.len();
-        if self.is_torn {
-            let rest = bytes.len() - good;
-            self.notes.push(format!("removed an incomplete write of {rest} bytes from the write-ahead log"));
+    /// Applies the segment that begins at `base`. It is read in parts, because it can have several large values.
+    /// The last one has no `next`, and is on disk up to the position `synced`.
+    fn replay_segment(
+        &mut self,
+        files: &impl Files,
+        base: u64,
+        next: Option<u64>,
+        synced: u64,
+    ) -> Result<(), OpenError> {
+        let name = file_name("log", base);
+        let failed = |error| OpenError::File(name.clone(), error);
+        let file = files.open(&name).map_err(failed)?;
+        let mut end = base;
+        loop {
+            let bytes = read_records(&file, end - base).map_err(failed)?;
+            // What follows in this file was lost or written again.
+            let max = next.map_or(bytes.len(), |next| bytes.len().min(distance(end, next)));
+            let (frames, length) = records(&bytes[..max]);
+            if length == 0 {
+                break;
+            }
+            for frame in frames {
+                let replayed = self.content.waiting.replay(&mut self.content.store, frame.into());
+                replayed.map_err(|error| OpenError::Unreadable(name.clone(), error))?;
+            }
+            if next.is_none() {
+                // The writer needs what may not be on disk yet.
+                self.tail.unsynced.push(&bytes[distance(end, synced.max(end)).min(length)..length]);
+            }
+            end += length as u64;
+        }
+        let rest = if next.is_none() { read_from(&file, end - base).map_err(failed)? } else { Vec::new() };
+        if end < next.unwrap_or(synced) || is_damaged(files, &rest, distance(base, end)) {
+            return Err(OpenError::Damaged(name, end - base));
         }
         self.tail.synced = synced.max(base);
-        self.tail.unsynced = bytes[distance(base, self.tail.synced)..good].to_vec();
+        // Nothing after an incomplete write was confirmed.
+        self.is_torn = !rest.is_empty();
+        if self.is_torn {
+            let length = rest.len();
+            self.notes
+                .push(format!("removed an incomplete write of {length} bytes from the write-ahead log"));
+        }
+        Ok(())
     }
 
     /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power
@@ -140,16 +157,16 @@ impl Found {
     }
 }
 
-/// True if the bytes after the last valid record of the WAL are no incomplete write. A power cut can also
-/// lose parts from the middle of what was not synced. They read as zeros.
-fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
-    if rest(&bytes[good..]) != Rest::Damaged {
+/// True if the bytes after the last valid record of the WAL, at an `offset` of their file, are no incomplete
+/// write. A power cut can also lose parts from the middle of what was not synced. They read as zeros.
+fn is_damaged<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
+    if rest(bytes) != Rest::Damaged {
         return false;
     }
-    let length = bytes[good..].first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
-    let end = bytes.len().min(good + HEAD + length);
-    let sector_end = |from: usize| bytes.len().min((from / F::SECTOR + 1) * F::SECTOR);
-    let sectors = std::iter::successors(Some(good), |from| Some(sector_end(*from)));
+    let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
+    let end = bytes.len().min(HEAD + length);
+    let sector_end = |from: usize| bytes.len().min(from + F::SECTOR - (offset + from) % F::SECTOR);
+    let sectors = std::iter::successors(Some(0), |from| Some(sector_end(*from)));
     let is_zeroed = |from| bytes[from..sector_end(from)].iter().all(|byte| *byte == 0);
     !sectors.take_while(|from| *from < end).any(is_zeroed)
 }
@@ -180,22 +197,35 @@ fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Re
     }
 }
 
+/// Reads the bytes from a position on: several short records, or one long one. The last can be incomplete.
+fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
+    let mut bytes = vec![0; PART];
+    let read = fill(file, at, &mut bytes)?;
+    bytes.truncate(read);
+    let is_long =
+        bytes.first_chunk().is_some_and(|length| u32::from_le_bytes(*length) as usize > PART - HEAD);
+    if is_long { read_record(file, at) } else { Ok(bytes.into()) }
+}
+
 /// Reads the record at a position, with its header. Returns fewer bytes at the end of the file.
-pub fn read_record(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
+pub fn read_record(file: &impl File, at: u64) -> io::Result<Rope> {
     let mut bytes = vec![0; HEAD];
     let head = fill(file, at, &mut bytes)?;
     bytes.truncate(head);
-    let Some(length) = bytes.first_chunk().filter(|_| head == HEAD) else { return Ok(bytes) };
+    let Some(length) = bytes.first_chunk().filter(|_| head == HEAD) else { return Ok(bytes.into()) };
     let mut left = u32::from_le_bytes(*length) as usize;
     // Memory is allocated for what is there, not for a length that may be damaged.
+    if left > PART && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
+        bytes.reserve_exact(left);
+    }
     while left > 0 {
         let begin = bytes.len();
-        bytes.resize(begin + left.min(super::PART), 0);
+        bytes.resize(begin + left.min(PART), 0);
         let read = fill(file, at + begin as u64, &mut bytes[begin..])?;
         bytes.truncate(begin + read);
         left = if read == 0 { 0 } else { left - read };
     }
-    Ok(bytes)
+    Ok(Rope::sharing(bytes))
 }
 
 /// Reads until the buffer is full or the file ends.

@@ -1,5 +1,7 @@
 //! Records: frames and parts of snapshots as they are stored in files, each with its length and a checksum.
 
+use quipu_store::Rope;
+
 /// Size of a record's header, in bytes: its length and its checksum.
 pub const HEAD: usize = 8;
 
@@ -19,17 +21,19 @@ pub enum Rest {
 
 /// Encodes a record.
 pub fn record(bytes: &[u8]) -> Vec<u8> {
-    let mut record = Vec::with_capacity(HEAD + bytes.len());
-    append_record(&mut record, bytes);
-    record
+    let mut record = Rope::with_capacity(HEAD + bytes.len());
+    append_record(&mut record, &bytes.into());
+    record.into_vec()
 }
 
 /// Appends a record to others.
-pub fn append_record(records: &mut Vec<u8>, bytes: &[u8]) {
+pub fn append_record(records: &mut Rope, bytes: &Rope) {
     let length = u32::try_from(bytes.len()).expect("a record has less than 4 GB");
-    records.extend_from_slice(&length.to_le_bytes());
-    records.extend_from_slice(&crc32fast::hash(bytes).to_le_bytes());
-    records.extend_from_slice(bytes);
+    let mut checksum = crc32fast::Hasher::new();
+    bytes.pieces(0).for_each(|piece| checksum.update(piece));
+    records.push(&length.to_le_bytes());
+    records.push(&checksum.finalize().to_le_bytes());
+    records.append(bytes);
 }
 
 /// Returns the valid records at the beginning of a file, and the position after them. An empty record is

@@ -87,7 +87,8 @@ impl<F: Files> Repair<'_, F> {
         let snapshot = found.snapshot.filter(|snapshot| {
             progress(&file_name("copy", *snapshot));
             keeper.begin_snapshot();
-            let is_whole = self.read_snapshot(*snapshot, |part| keeper.add_part(part)).unwrap_or(false);
+            let is_whole =
+                self.read_snapshot(*snapshot, |part| keeper.add_part(&part.into())).unwrap_or(false);
             self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
@@ -229,7 +230,7 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     store.take_frames().for_each(drop);
     let mut keeper = Keeper::new(to.clone(), None);
     keeper.begin_snapshot();
-    keeper.add_part(&store.snapshot_head());
+    keeper.add_part(&store.snapshot_head().into());
     let mut from = Some(Cursor::default());
     while let Some(place) = from {
         let (chunk, next) = store.snapshot_chunk(place, CHUNK);

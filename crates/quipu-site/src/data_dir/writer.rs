@@ -2,8 +2,10 @@
 
 use std::io;
 
+use quipu_store::Rope;
+
 use super::manifest::file_name;
-use super::{File, Files, distance};
+use super::{File, Files, append_rope, distance};
 
 /// The WAL of an opened directory, for its [`WalWriter`].
 #[derive(Clone, Debug, Default)]
@@ -15,7 +17,7 @@ pub struct Tail {
     /// The WAL is certainly on disk up to this position.
     pub synced: u64,
     /// Everything after that position.
-    pub unsynced: Vec<u8>,
+    pub unsynced: Rope,
 }
 
 /// Writes the WAL of one directory.
@@ -89,8 +91,8 @@ impl<F: Files> WalWriter<F> {
     }
 
     /// The memory for records that are not on disk, in bytes. Some of it is kept for the next ones.
-    pub const fn memory(&self) -> usize {
-        self.tail.unsynced.capacity()
+    pub fn memory(&self) -> usize {
+        self.tail.unsynced.memory()
     }
 
     /// True if a [`write`](Self::write) only appends to a file. Otherwise it waits for the disk.
@@ -104,8 +106,8 @@ impl<F: Files> WalWriter<F> {
     }
 
     /// Adds records, which the next [`write`](Self::write) writes.
-    pub fn add(&mut self, records: &[u8]) {
-        self.tail.unsynced.extend_from_slice(records);
+    pub fn add(&mut self, records: &Rope) {
+        self.tail.unsynced.append(records);
     }
 
     /// Writes everything that was added.
@@ -125,7 +127,7 @@ impl<F: Files> WalWriter<F> {
                 file.cut(self.written - self.base())?;
             }
             self.is_torn = true;
-            file.append(&self.tail.unsynced[distance(self.tail.synced, self.written)..])?;
+            append_rope(file, &self.tail.unsynced, distance(self.tail.synced, self.written))?;
             self.is_torn = false;
             self.written = end;
         }
@@ -153,9 +155,9 @@ impl<F: Files> WalWriter<F> {
             return result;
         }
         let size = distance(self.tail.synced, until);
-        self.tail.unsynced.drain(..size);
+        self.tail.unsynced.remove_front(size);
         // The next syncs probably need as much memory. To get it anew costs a page fault for each page.
-        if size < self.tail.unsynced.capacity() / 16 {
+        if size < self.tail.unsynced.memory() / 16 {
             self.tail.unsynced.shrink_to(LEAST);
         }
         self.tail.synced = until;
@@ -180,7 +182,7 @@ impl<F: Files> WalWriter<F> {
     fn begin_file(&mut self) -> io::Result<()> {
         let file = self.files.create(UNFINISHED)?;
         if !self.tail.unsynced.is_empty() {
-            file.append(&self.tail.unsynced)?;
+            append_rope(&file, &self.tail.unsynced, 0)?;
             file.sync()?;
         }
         let base = self.tail.synced;
@@ -197,7 +199,7 @@ impl<F: Files> WalWriter<F> {
         self.file = Some(file);
         self.tail.synced = self.end();
         self.written = self.tail.synced;
-        self.tail.unsynced = Vec::new();
+        self.tail.unsynced = Rope::default();
         Ok(())
     }
 

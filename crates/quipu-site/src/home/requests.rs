@@ -307,9 +307,9 @@ impl Requests {
         let request = self.open.get_mut(&number)?;
         let cancellation = || Arc::new(Task { key: request.task.key.clone(), ..Task::default() });
         let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
-        outbox
-            .scripts
-            .prepare(&mut task, format, cx.store, |script| cx.out.push(Effect::Send(home, script.encode())));
+        outbox.scripts.prepare(&mut task, format, cx.store, |script| {
+            cx.out.push(Effect::Send(home, script.encode().into()))
+        });
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;
             self.sent.insert(self.last_serial, number);

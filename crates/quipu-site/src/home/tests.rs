@@ -120,7 +120,7 @@ impl Pair {
         let mut messages = Vec::new();
         for effect in effects {
             match effect {
-                Effect::Send(_, message) => messages.push(message),
+                Effect::Send(_, message) => messages.push(message.into_vec()),
                 Effect::Answer(number, Outcome::Reply(reply)) => {
                     assert_eq!(self.answers.insert((at, number), shown(&decode(&reply))), None);
                 }
@@ -185,7 +185,7 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
         let (mut cx, homes, peers) = paris.parts();
         homes.send_requests("tokyo".into(), peers, &mut cx);
         let Some(Effect::Send(_, request)) = paris.out.pop() else { panic!("no request") };
-        tokyo.receive("paris", &[request]);
+        tokyo.receive("paris", &[request.into_vec()]);
     }
     // The client of the second request leaves.
     paris.abandon(2);

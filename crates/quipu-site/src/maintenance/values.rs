@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn a_site_that_only_reads_asks_the_author_if_no_member_has_done_so() {
         let mut reader = lacking("tokyo", ON_SHARED_LOG);
-        let request = Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode());
+        let request = Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode().into());
         let asks = |time| reader.at(time).step(Input::Tick).contains(&request);
         assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(asks), [false, false, true]);
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use quipu_crdt::NodeName;
-use quipu_store::FrameError;
+use quipu_store::{FrameError, Rope};
 
 use super::topic::TopicKind;
 
@@ -33,7 +33,7 @@ pub enum Input<'a> {
 pub enum Effect {
     /// Send a message to a linked site. Messages arrive in order until the link ends. Read replicas have no
     /// links. They only ask for missing values.
-    Send(NodeName, Vec<u8>),
+    Send(NodeName, Rope),
     /// End the link to a site.
     Unlink(NodeName, Reason),
     /// Try to link to the site at this address.
@@ -118,7 +118,7 @@ pub enum SnapshotStep {
     /// Begin a snapshot. An unfinished one is given up.
     Begin,
     /// Append a record.
-    Part(Vec<u8>),
+    Part(Rope),
     /// Complete the snapshot. It covers the WAL or the shared log before this position.
     End(u64),
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::FrameError;
+use quipu_store::{FrameError, Rope};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
@@ -187,6 +187,16 @@ impl<'a> Message<'a> {
         matches!(message, [7 | 8, ..])
     }
 
+    /// Encodes a [`Message::Frame`] that shares the large values of the frame.
+    pub(crate) fn encode_frame(frame: &Rope) -> Rope {
+        encode_bytes(1, frame)
+    }
+
+    /// Encodes a [`Message::SnapshotChunk`] that shares the large values of the chunk.
+    pub(crate) fn encode_chunk(chunk: &Rope) -> Rope {
+        encode_bytes(3, chunk)
+    }
+
     /// Decodes a message. Returns `None` if the bytes are damaged.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
@@ -204,6 +214,15 @@ impl<'a> Message<'a> {
         let room = Vec::with_capacity(content + 16);
         postcard::to_extend(self, room).expect("a message has no part that cannot be encoded")
     }
+}
+
+/// Encodes a message that consists of bytes. `kind` is its position in [`Message`].
+fn encode_bytes(kind: u8, bytes: &Rope) -> Rope {
+    let room = Vec::with_capacity(bytes.owned_len() + 16);
+    let head = postcard::to_extend(&(kind, bytes.len()), room).expect("numbers can be encoded");
+    let mut message = Rope::from(head);
+    message.append(bytes);
+    message
 }
 
 /// The first message of each end of a link. It shows who the site is, and which formats it can read.
@@ -317,6 +336,13 @@ mod tests {
             let is_periodic = matches!(message, Message::MissingValue(_) | Message::Absent { .. });
             assert_eq!(Message::is_periodic(&encoded), is_periodic);
         }
+    }
+
+    #[test]
+    fn ropes_have_the_encoding_of_their_bytes() {
+        let rope = Rope::from(vec![7; 300]);
+        assert_eq!(*Message::encode_frame(&rope), Message::Frame(Bytes::new(&rope)).encode());
+        assert_eq!(*Message::encode_chunk(&rope), Message::SnapshotChunk(Bytes::new(&rope)).encode());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Frame, FrameError, Receipt, Store};
+use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
 
 /// Frames that arrived before something that their authors had seen.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +21,7 @@ impl CausalBuffer {
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
-    pub fn receive(&mut self, store: &mut Store, bytes: Vec<u8>) -> Result<Vec<Frame>, FrameError> {
+    pub fn receive(&mut self, store: &mut Store, bytes: Rope) -> Result<Vec<Frame>, FrameError> {
         let frame = Frame::from_bytes(bytes)?;
         let mut learned = Vec::new();
         self.add(store, frame, &mut learned)?;
@@ -72,7 +72,7 @@ impl CausalBuffer {
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
-    pub fn replay(&mut self, store: &mut Store, bytes: Vec<u8>) -> Result<(), FrameError> {
+    pub fn replay(&mut self, store: &mut Store, bytes: Rope) -> Result<(), FrameError> {
         let mut learned = self.receive(store, bytes)?;
         learned.retain(|frame| frame.incarnation == store.id());
         store.outbox.put_back(learned);

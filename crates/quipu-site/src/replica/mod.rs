@@ -17,7 +17,7 @@ use std::num::NonZeroU64;
 use std::ops::RangeBounds;
 
 use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
-use quipu_store::{Frame, FrameError, Store};
+use quipu_store::{Frame, FrameError, Rope, Store};
 
 use crate::clock::Clock;
 use crate::protocol::{Effect, Message, Now};
@@ -196,7 +196,7 @@ impl Cx<'_> {
     }
 
     pub(crate) fn send(&mut self, to: NodeName, message: &Message<'_>) {
-        self.out.push(Effect::Send(to, message.encode()));
+        self.out.push(Effect::Send(to, message.encode().into()));
     }
 
     pub(crate) fn show(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
@@ -227,7 +227,7 @@ impl Cx<'_> {
     }
 
     /// Receives a peer's frame. It goes to the WAL once it is applied, after this site's own changes.
-    pub(crate) fn learn(&mut self, frame: Vec<u8>) -> Result<(), FrameError> {
+    pub(crate) fn learn(&mut self, frame: Rope) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;
         self.append(learned);

@@ -110,7 +110,7 @@ impl Audience {
                 counts.map(|(kind, name, n)| (kind == TopicKind::Pattern, name, n)).collect(),
             )
         };
-        out.push(Effect::Send(to, message.encode()));
+        out.push(Effect::Send(to, message.encode().into()));
         is_complete
     }
 
@@ -198,7 +198,7 @@ mod tests {
         let mut out = Vec::new();
         audience.send(to.into(), &mut out);
         let [Effect::Send(_, message)] = &out[..] else { return Vec::new() };
-        message.clone()
+        message.to_vec()
     }
 
     #[test]

@@ -114,7 +114,7 @@ impl Peers {
         let (number, message) = &self.read_keys;
         let peer = self.all.get_mut(&name).filter(|peer| peer.reads() >= EXTENDED_MESSAGES);
         if peer.is_some_and(|peer| std::mem::replace(&mut peer.read_keys, *number) != *number) {
-            cx.out.push(Effect::Send(name, message.clone()));
+            cx.out.push(Effect::Send(name, message.clone().into()));
         }
     }
 
@@ -474,7 +474,7 @@ impl Peer {
             return true;
         }
         let mut send = |frame: &Frame| {
-            cx.out.push(Effect::Send(name, Message::Frame(Bytes::new(&frame.bytes)).encode()));
+            cx.out.push(Effect::Send(name, Message::encode_frame(&frame.bytes)));
         };
         let Ok(size) = self.progress.next(cx.wal, (me, sendable), cx.now.steady, room, &mut send) else {
             if self.has_snapshot() && !cx.replica.is_loading() {
@@ -527,7 +527,7 @@ impl Peer {
             Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => self.transfer = Transfer::Wanted,
             Transfer::Chunk(from, source, flushes) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, room);
-                cx.send(to, &Message::SnapshotChunk(Bytes::new(&chunk)));
+                cx.out.push(Effect::Send(to, Message::encode_chunk(&chunk)));
                 self.transfer = next.map_or(Transfer::None, |next| Transfer::Chunk(next, source, flushes));
                 if next.is_none() {
                     cx.send(to, &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))));

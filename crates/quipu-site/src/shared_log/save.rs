@@ -118,10 +118,7 @@ impl Saver {
             }
             SaveStep::Chunk(from) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
-                (
-                    Message::SnapshotChunk(Bytes::new(&chunk)).encode(),
-                    next.map_or(SaveStep::End, SaveStep::Chunk),
-                )
+                (Message::encode_chunk(&chunk).into_vec(), next.map_or(SaveStep::End, SaveStep::Chunk))
             }
             SaveStep::End => {
                 let version = wire::encode(&cx.store.version());
@@ -130,7 +127,7 @@ impl Saver {
         };
         saving.next = next;
         saving.size += part.len() as u64;
-        request(EngineRequest::Save(SnapshotStep::Part(part)), cx);
+        request(EngineRequest::Save(SnapshotStep::Part(part.into())), cx);
         None
     }
 

@@ -181,7 +181,7 @@ impl World {
             EngineRequest::Save(step) => {
                 match step {
                     SnapshotStep::Begin => node.parts.clear(),
-                    SnapshotStep::Part(part) => node.parts.push_back(part),
+                    SnapshotStep::Part(part) => node.parts.push_back(part.into_vec()),
                     SnapshotStep::End(_) => self.snapshot = Some(node.parts.drain(..).collect()),
                 }
                 EngineReply::Saved

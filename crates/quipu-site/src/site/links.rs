@@ -160,7 +160,7 @@ impl Site {
                 let heartbeat = Heartbeat { incarnation, version: decode(version)?, time, sent, arrived };
                 self.receive_heartbeat(name, heartbeat, io);
             }
-            Message::Frame(frame) => cx.learn(frame.to_vec())?,
+            Message::Frame(frame) => cx.learn(frame[..].into())?,
             Message::Absent { time, members } => peers.update(name, |peer| peer.note_absent(time, &members)),
             Message::Problem(problem) => cx.show(name, problem.to_owned()),
             Message::Stuck => peers.update(name, |peer| {

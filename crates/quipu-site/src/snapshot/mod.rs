@@ -186,7 +186,7 @@ impl Snapshots {
             cx.commit();
         }
         cx.out.push(Effect::Snapshot(SnapshotStep::Begin));
-        cx.out.push(Effect::Snapshot(SnapshotStep::Part(cx.store.snapshot_head())));
+        cx.out.push(Effect::Snapshot(SnapshotStep::Part(cx.store.snapshot_head().into())));
         self.unfinished = Some((cx.wal.end(), Cursor::default()));
         self.begun = Some(cx.wal.end());
         self.awaited = self.awaited.and(self.begun);

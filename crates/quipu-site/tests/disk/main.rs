@@ -13,7 +13,7 @@ use quipu_site::data_dir::{
     File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest, identify,
     open,
 };
-use quipu_store::{Cursor, Database, Replies, Reply, Store, execute};
+use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
 use simulated::{Disk, Open};
 
 /// Number of seeds in an ordinary run.
@@ -74,7 +74,7 @@ impl Process {
             execute(&mut self.store, Database::STORED, &[b"SET", &key, &value], &mut Replies::default());
         }
         for frame in self.store.take_frames() {
-            let mut record = Vec::new();
+            let mut record = Rope::default();
             append_record(&mut record, &frame.bytes);
             self.writer.add(&record);
         }
@@ -85,7 +85,7 @@ impl Process {
         match self.snapshot {
             None => {
                 self.keeper.begin_snapshot();
-                self.keeper.add_part(&self.store.snapshot_head());
+                self.keeper.add_part(&self.store.snapshot_head().into());
                 self.snapshot = Some((self.writer.end(), Some(Cursor::default())));
             }
             Some((position, Some(from))) => {

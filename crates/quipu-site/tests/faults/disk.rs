@@ -6,7 +6,7 @@ use quipu_site::data_dir::{
     mark_behind, open, record, records,
 };
 use quipu_site::{Entry, Opened, SnapshotStep, Wal};
-use quipu_store::Frame;
+use quipu_store::{Frame, Rope};
 
 use crate::simulated::Disk;
 
@@ -199,7 +199,7 @@ impl Wal for DirectoryWal {
 
     /// Appends a frame, which a killed process does not lose.
     fn append(&mut self, frame: Frame, now: u64) {
-        let (mut record, at) = (Vec::new(), self.writer.end());
+        let (mut record, at) = (Rope::default(), self.writer.end());
         append_record(&mut record, &frame.bytes);
         self.writer.add(&record);
         while self.writer.write().is_err() {}

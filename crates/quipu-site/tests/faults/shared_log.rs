@@ -120,7 +120,7 @@ impl SharedLog {
             EngineRequest::Save(step) => {
                 match step {
                     SnapshotStep::Begin => session.snapshot.clear(),
-                    SnapshotStep::Part(part) => session.snapshot.push(part),
+                    SnapshotStep::Part(part) => session.snapshot.push(part.into_vec()),
                     SnapshotStep::End(_) => engine.snapshot = Some(std::mem::take(&mut session.snapshot)),
                 }
                 Answer::Saved

@@ -350,6 +350,7 @@ impl World {
     fn carry_out(&mut self, at: usize, effect: Effect) {
         match effect {
             Effect::Send(name, message) => {
+                let message = message.into_vec();
                 let linked = self.links.iter().copied().find_map(|(one, other)| match (one, other) {
                     _ if one == at && self.is_named(other, name) => Some(other),
                     _ if other == at && self.is_named(one, name) => Some(one),

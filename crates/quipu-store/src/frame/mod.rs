@@ -2,7 +2,7 @@
 //!
 //! `increments.rs` has the compact encoding of increments at the end of a frame.
 //!
-//! Imports: `database`, `format`, `number`, `types`, `varint`.
+//! Imports: `buffer`, `database`, `format`, `number`, `types`, `varint`.
 
 mod increments;
 
@@ -11,6 +11,7 @@ use std::fmt;
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
+use crate::buffer::Rope;
 use crate::database::RESERVED;
 use crate::format::{FORMAT, OLDEST};
 use crate::types::Change;
@@ -33,7 +34,7 @@ pub struct Frame {
     /// Number of the last change.
     pub last: u64,
     /// The encoded frame.
-    pub bytes: Vec<u8>,
+    pub bytes: Rope,
 }
 
 /// The part of a frame before its changes.
@@ -72,21 +73,21 @@ pub enum FrameError {
 }
 
 impl Frame {
-    pub(crate) fn new(header: &Header, changes: &[u8], increments: &[u8]) -> Self {
-        let room = Vec::with_capacity(HEADER + changes.len() + increments.len());
-        let mut bytes =
-            postcard::to_extend(header, room).expect("a header has no part that cannot be encoded");
-        bytes.extend_from_slice(changes);
-        bytes.extend_from_slice(increments);
+    pub(crate) fn new(header: &Header, changes: &Rope, increments: &[u8]) -> Self {
+        let mut bytes = Rope::with_capacity(HEADER + changes.owned_len() + increments.len());
+        bytes.encode(header);
+        bytes.append(changes);
+        bytes.push(increments);
         Self::of(header, bytes)
     }
 
-    pub(crate) const fn of(header: &Header, bytes: Vec<u8>) -> Self {
+    pub(crate) const fn of(header: &Header, bytes: Rope) -> Self {
         Self { incarnation: header.incarnation, first: header.first, last: header.last(), bytes }
     }
 
     /// Reads a frame from its [`Frame::bytes`]. Decodes only the header. Fails if that is invalid.
-    pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
+    pub fn from_bytes(bytes: impl Into<Rope>) -> Result<Self, FrameError> {
+        let bytes = bytes.into();
         let (header, _) = header(&bytes)?;
         Ok(Self::of(&header, bytes))
     }
@@ -94,7 +95,7 @@ impl Frame {
     /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in
     /// its previous frame. Fails if the header is invalid.
     pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
-        Ok(header(&self.bytes)?.0.seen)
+        Ok(take_header(self.bytes.piece_at(0))?.0.seen)
     }
 
     /// Returns the keys that the frame removes as a whole.
@@ -146,15 +147,19 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<u8, FrameError> {
 }
 
 pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
-    check_format(bytes)?;
-    let (header, rest) =
-        postcard::take_from_bytes::<Header>(bytes).map_err(|_| FrameError::Malformed { at: 1 })?;
+    let (header, rest) = take_header(bytes)?;
     // The bound on `first` leaves room for later numbers. Every change takes at least one byte.
     let sound = header.first > 0
         && header.first < 1 << 47
         && (1..=rest.len() as u64).contains(&header.count)
         && header.increments <= header.count;
     if sound { Ok((header, rest)) } else { Err(FrameError::Malformed { at: bytes.len() - rest.len() }) }
+}
+
+/// Decodes a header without checking it against the rest of the frame.
+fn take_header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
+    check_format(bytes)?;
+    postcard::take_from_bytes(bytes).map_err(|_| FrameError::Malformed { at: 1 })
 }
 
 impl<'a> Parsed<'a> {
@@ -223,7 +228,7 @@ mod tests {
     fn other_versions_of_the_format_are_refused() {
         let mut paris = store("paris", 1);
         say(&mut paris, "SET k v");
-        let frame = paris.take_frames().next().unwrap().bytes;
+        let frame = paris.take_frames().next().unwrap().bytes.into_vec();
         for version in [OLDEST - 1, FORMAT + 1] {
             let [frame, head] =
                 [&frame, &paris.snapshot_head()].map(|bytes| [&[version], &bytes[1..]].concat());

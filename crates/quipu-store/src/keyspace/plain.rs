@@ -37,7 +37,7 @@ pub(super) fn create(change: &Change<'_>, author: &Author<'_>, history: &History
     else {
         return None;
     };
-    let write = ScalarWrite { dot: author.dot, at: *time, value: Value::Whole(value[..].into()) };
+    let write = ScalarWrite { dot: author.dot, at: *time, value: Value::new(value) };
     let mut object = Object { scalar: Scalar::of_write(write), ..Object::default() };
     object.expiries.add(Expiry::of_write(author.dot, *time, history));
     Some(object)

@@ -16,7 +16,8 @@
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
-//! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`, `protocol`, `types`.
+//! Imports: `buffer`, `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`,
+//! `protocol`, `types`.
 
 mod answers;
 mod events;

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::buffer::Rope;
 use crate::frame::{Frame, Header, IncrementWriter};
 use crate::types::Change;
 
@@ -15,7 +16,7 @@ pub(super) const BUFFER: usize = 1 << 20;
 #[derive(Default)]
 pub struct Outbox {
     /// The encoded changes of the open frame, and their number.
-    changes: Vec<u8>,
+    changes: Rope,
     count: u64,
     /// The increments of the frame that is being sealed. Empty otherwise.
     increments: IncrementWriter,
@@ -39,15 +40,13 @@ impl Outbox {
         self.changes.len() + if self.sealed.is_empty() { 0 } else { self.sealed_bytes() }
     }
 
-    /// Returns the memory of the changes that the host has not taken yet.
+    /// Returns the memory of the changes that the host has not taken yet, without shared values.
     pub fn unsent_memory(&self) -> usize {
-        self.changes.capacity() + self.sealed_bytes()
+        self.changes.memory() + self.sealed.iter().map(|frame| frame.bytes.memory()).sum::<usize>()
     }
 
     pub(super) fn append(&mut self, change: &Change<'_>) {
-        let changes = std::mem::take(&mut self.changes);
-        self.changes =
-            postcard::to_extend(change, changes).expect("a change has no part that cannot be encoded");
+        self.changes.encode(change);
         self.count += 1;
     }
 
@@ -57,7 +56,7 @@ impl Outbox {
     }
 
     /// Returns true if the next frame should begin.
-    pub(super) const fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.changes.len() > MAX_FRAME
     }
 

@@ -283,7 +283,7 @@ impl Store {
                 self.history.backdate_seen(incarnation, header.time);
             }
         }
-        let frame = Frame::of(header, frame.to_vec());
+        let frame = Frame::of(header, frame.into());
         let seen = self.history.seen_by(incarnation).to_vec();
         find_races(self, &parsed, &seen);
         self.apply(parsed, incarnation, &seen, false);

@@ -22,6 +22,7 @@ use super::Store;
 use super::flush::Recent;
 use super::homes::HomeMap;
 use super::save::Save;
+use crate::buffer::Rope;
 use crate::causal::{Dot, History};
 use crate::database::RESERVED;
 use crate::format::{SERIES, TIMED};
@@ -76,27 +77,30 @@ const CHUNK: usize = 1 << 20;
 /// The encoded content of a store at one moment.
 pub struct LoadedSnapshot {
     head: Vec<u8>,
-    chunks: Vec<Vec<u8>>,
+    chunks: Vec<Rope>,
 }
 
 impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: unsealed changes reach only chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
         let head = SnapshotHead { version: self.format, now: self.now, history: self.history.clone() };
-        let head = encode(&head, Vec::new());
+        let mut bytes = Rope::default();
+        bytes.encode(&head);
         if self.format < TIMED {
-            return head;
+            return bytes.into_vec();
         }
         let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
         let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
-        let more = (&self.history.times, flushes, self.homes.all(), &self.answers);
-        let head = encode(&more, head);
-        if self.format < SERIES { head } else { encode(&self.homes.head_extension(), head) }
+        bytes.encode(&(&self.history.times, flushes, self.homes.all(), &self.answers));
+        if self.format >= SERIES {
+            bytes.encode(&self.homes.head_extension());
+        }
+        bytes.into_vec()
     }
 
     /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place
     /// at which the next chunk begins, or `None` after the last chunk.
-    pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
+    pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Rope, Option<Cursor>) {
         let end = self.keys.end();
         let is_moved = from.part > 0 && self.keys.moves().has_since(from.cell, from.moves);
         let mut cell = from.cell;
@@ -121,13 +125,14 @@ impl Store {
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
         let chunk = SnapshotChunk { ids: self.history.ids().to_vec(), continues, keys: keys.collect() };
-        let mut bytes = encode(&chunk, Vec::new());
+        let mut bytes = Rope::default();
+        bytes.encode(&chunk);
         let more = contents.iter().enumerate();
         let more: ChunkExtension<'_> = more
             .filter_map(|(at, (_, content, part))| Some((at, content.parts_snapshot(part, &self.history)?)))
             .collect();
         if !more.is_empty() {
-            bytes = encode(&more, bytes);
+            bytes.encode(&more);
         }
         (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
     }
@@ -194,7 +199,7 @@ impl Store {
     }
 
     /// Returns all chunks of a snapshot, each of about `limit` bytes.
-    pub(crate) fn chunks(&self, limit: usize) -> impl Iterator<Item = Vec<u8>> {
+    pub(crate) fn chunks(&self, limit: usize) -> impl Iterator<Item = Rope> {
         let chunk = move |from| self.snapshot_chunk(from, limit);
         std::iter::successors(Some(chunk(Cursor::default())), move |(_, next)| next.map(chunk))
             .map(|(bytes, _)| bytes)
@@ -259,8 +264,4 @@ impl Store {
             self.keys.free_later(save);
         }
     }
-}
-
-fn encode(value: &impl Serialize, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(value, bytes).expect("a snapshot has no part that cannot be encoded")
 }

@@ -9,7 +9,7 @@
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 //!
-//! Imports: `causal`, `collections`, `database`, `format`, `mode`, `number`, `ordered`, `varint`.
+//! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `mode`, `number`, `ordered`, `varint`.
 //! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `ordered`, `protocol`, `store`.
 
 pub(crate) mod change;

@@ -65,7 +65,7 @@ fn restored(source: &Store, limit: usize) -> (Store, Vec<Vec<u8>>) {
     for chunk in &chunks {
         store.add_chunk(chunk).unwrap();
     }
-    (store, chunks)
+    (store, chunks.iter().map(|chunk| chunk.to_vec()).collect())
 }
 
 fn notes(store: &Store, key: &[u8]) -> Vec<String> {

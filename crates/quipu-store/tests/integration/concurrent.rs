@@ -70,7 +70,8 @@ impl Sites {
     fn heal(&mut self) {
         loop {
             for site in 0..2 {
-                self.on_the_way[1 - site].extend(self.stores[site].take_frames().map(|frame| frame.bytes));
+                self.on_the_way[1 - site]
+                    .extend(self.stores[site].take_frames().map(|frame| frame.bytes.into_vec()));
             }
             if self.on_the_way.iter().all(Vec::is_empty) {
                 // A site that cannot apply a patch asks the other for the value.

@@ -15,7 +15,7 @@ fn mget(megabytes: usize) -> String {
 }
 
 /// Returns the peak of the server's resident memory, in megabytes.
-fn peak(site: &Site) -> u64 {
+pub(crate) fn peak(site: &Site) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10

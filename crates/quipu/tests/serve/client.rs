@@ -33,6 +33,15 @@ impl Client {
         self.try_reply()
     }
 
+    /// Sends a command whose reply is a string, and returns its bytes.
+    pub(crate) fn call_for_bytes(&mut self, line: &str) -> Vec<u8> {
+        self.send(format!("{line}\r\n").as_bytes());
+        let mut head = String::new();
+        self.stream.read_line(&mut head).unwrap();
+        let length = head.strip_prefix('$').and_then(|length| length.trim_end().parse().ok());
+        self.bytes(length.unwrap_or_else(|| panic!("{line}: {head}"))).unwrap()
+    }
+
     /// Calls all commands and compares their replies.
     pub(crate) fn expect(&mut self, commands: &[(&str, &str)]) {
         for (command, reply) in commands {

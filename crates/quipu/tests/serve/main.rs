@@ -25,6 +25,7 @@ mod homes;
 mod hostile;
 mod http;
 mod http_limits;
+mod large_values;
 mod log_faults;
 mod messages;
 mod metrics;

@@ -1,6 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_store::Output;
+use quipu_store::{Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -92,6 +92,12 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     Ok(Response::Written)
 }
 
+/// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
+fn share_large(args: &mut [Vec<u8>]) -> Vec<(usize, SharedBytes)> {
+    let large = args.iter_mut().enumerate().filter(|(_, arg)| arg.len() >= SharedBytes::MIN);
+    large.map(|(index, arg)| (index, SharedBytes::new(std::mem::take(arg)))).collect()
+}
+
 /// Runs a transaction. It is atomic: one thread serves all clients, and its changes form one frame.
 fn run_queue(
     server: &mut Server,
@@ -108,8 +114,10 @@ fn run_queue(
         .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
     let start = session.out().bytes.len();
     session.out().array(queue.len());
-    for (command, args) in queue {
-        let args = borrowed(&args);
+    for (command, mut args) in queue {
+        let shared = share_large(&mut args);
+        let mut args = borrowed(&args);
+        shared.iter().for_each(|(index, arg)| args[*index] = arg);
         let begin = session.out().bytes.len();
         // A batch begins if its first command advances the position under its key.
         let begins_batch = command.begins_batch(&args[1..]);

@@ -36,7 +36,7 @@ impl FieldExpiry {
         let is_replaced = |old: Self| old.is_retained || !self.is_retained;
         field.take_all(|write| is_seen(author, write.dot) && decode(write).is_some_and(is_replaced));
         let bytes = postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
-        let value = Value::Other(Box::new((ValueState::Expiry, bytes)));
+        let value = Value::in_state(ValueState::Expiry, bytes);
         field.insert(ScalarWrite { dot: author.dot, at: 0, value });
         field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
         field.tidy();

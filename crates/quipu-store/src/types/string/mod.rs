@@ -189,7 +189,7 @@ impl Scalar {
     /// Replaces everything that the author had seen with a value.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
-        self.insert(ScalarWrite { dot: author.dot, at, value: Value::Whole(value.into()) });
+        self.insert(ScalarWrite { dot: author.dot, at, value: Value::new(value) });
     }
 
     /// Replaces all that the author had seen by the value of `base`, or an empty one, with `bytes` at `from`.
@@ -231,7 +231,7 @@ impl Scalar {
     pub(crate) fn supply(&mut self, dot: Dot, value: Vec<u8>) {
         let mut writes = self.write.iter_mut().chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
         if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
-            write.value = Value::Other(Box::new((ValueState::Patched, value)));
+            write.value = Value::in_state(ValueState::Patched, value);
             self.drop_replaced();
         }
     }

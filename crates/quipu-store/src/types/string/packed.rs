@@ -37,7 +37,7 @@ impl Packed for Scalar {
     }
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
-        if self.writes().any(|write| write.value.state().is_some()) {
+        if self.writes().any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES) {
             return None;
         }
         let written = self.write.as_ref().map(|write| (write.dot, write.at, write.value.bytes()));

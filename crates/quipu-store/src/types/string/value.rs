@@ -2,8 +2,9 @@
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_bytes::{ByteBuf, Bytes};
+use serde_bytes::Bytes;
 
+use crate::buffer::{SharedBytes, StoredBytes};
 use crate::causal::{Dot, History};
 
 /// Longest string, in bytes.
@@ -59,10 +60,10 @@ impl Serialize for ScalarWrite {
 
 impl<'de> Deserialize<'de> for ScalarWrite {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let EncodedWrite::<ByteBuf> { dot, at, value } = EncodedWrite::deserialize(deserializer)?;
-        let other = |state| Value::Other(Box::new((state, value.to_vec())));
+        let EncodedWrite::<&Bytes> { dot, at, value } = EncodedWrite::deserialize(deserializer)?;
+        let other = |state| Value::in_state(state, value.to_vec());
         let value = match at >> TIME_BITS {
-            0 => Value::Whole(value.into_vec().into()),
+            0 => Value::new(value),
             1 => other(ValueState::Patched),
             2 if value.is_empty() => other(ValueState::Missing),
             2 => other(ValueState::Expiry),
@@ -77,7 +78,15 @@ impl<'de> Deserialize<'de> for ScalarWrite {
 pub(crate) enum Value {
     /// Some frame has the whole value.
     Whole(Box<[u8]>),
-    Other(Box<(ValueState, Vec<u8>)>),
+    Other(Box<OtherValue>),
+}
+
+/// The rare forms of a [`Value`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OtherValue {
+    /// A large whole value. Frames and snapshots share its bytes.
+    Large(StoredBytes),
+    InState(ValueState, Vec<u8>),
 }
 
 /// The reason for which a value is not whole.
@@ -94,15 +103,33 @@ pub(crate) enum ValueState {
 }
 
 impl Value {
+    /// Creates a whole value.
+    #[inline]
+    pub(crate) fn new(bytes: &[u8]) -> Self {
+        if bytes.len() < SharedBytes::MIN { Self::Whole(bytes.into()) } else { Self::large(bytes) }
+    }
+
+    pub(crate) fn in_state(state: ValueState, bytes: Vec<u8>) -> Self {
+        Self::Other(Box::new(OtherValue::InState(state, bytes)))
+    }
+
     pub(crate) fn missing() -> Self {
-        Self::Other(Box::new((ValueState::Missing, Vec::new())))
+        Self::in_state(ValueState::Missing, Vec::new())
+    }
+
+    #[cold]
+    fn large(bytes: &[u8]) -> Self {
+        Self::Other(Box::new(OtherValue::Large(StoredBytes::of(bytes))))
     }
 
     #[inline]
     pub(crate) fn state(&self) -> Option<ValueState> {
         match self {
             Self::Whole(_) => None,
-            Self::Other(other) => Some(other.0),
+            Self::Other(other) => match **other {
+                OtherValue::Large(_) => None,
+                OtherValue::InState(state, _) => Some(state),
+            },
         }
     }
 
@@ -121,7 +148,7 @@ impl Value {
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Self::Whole(bytes) => bytes,
-            Self::Other(other) => &other.1,
+            Self::Other(other) => other.bytes(),
         }
     }
 
@@ -130,14 +157,17 @@ impl Value {
         match self {
             // The memory stays.
             Self::Whole(bytes) if bytes.len() == value.len() => bytes.copy_from_slice(value),
-            _ => *self = Self::Whole(value.into()),
+            _ => *self = Self::new(value),
         }
     }
 
     fn into_vec(self) -> Vec<u8> {
         match self {
             Self::Whole(bytes) => bytes.into_vec(),
-            Self::Other(other) => other.1,
+            Self::Other(other) => match *other {
+                OtherValue::Large(bytes) => bytes.into_vec(),
+                OtherValue::InState(_, bytes) => bytes,
+            },
         }
     }
 
@@ -157,21 +187,33 @@ impl Value {
             value.resize(value.len().max(end), 0);
             value[from..end].copy_from_slice(bytes);
         }
-        Self::Other(Box::new((ValueState::Patched, value)))
+        Self::in_state(ValueState::Patched, value)
     }
 
     /// Notes that a frame has the whole value.
     pub(crate) fn stated(self, whole: &[u8]) -> Self {
         match self.state() {
-            Some(ValueState::Missing) => Self::Whole(whole.into()),
-            Some(ValueState::Patched) => Self::Whole(self.into_vec().into()),
+            Some(ValueState::Missing) => Self::new(whole),
+            Some(ValueState::Patched) if self.bytes().len() < SharedBytes::MIN => {
+                Self::Whole(self.into_vec().into())
+            }
+            Some(ValueState::Patched) => Self::large(&SharedBytes::new(self.into_vec())),
             Some(ValueState::Replaced | ValueState::Expiry) | None => self,
         }
     }
 
     /// Notes that a missing value replaces this one.
     pub(crate) fn replaced(self) -> Self {
-        Self::Other(Box::new((ValueState::Replaced, self.into_vec())))
+        Self::in_state(ValueState::Replaced, self.into_vec())
+    }
+}
+
+impl OtherValue {
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Large(bytes) => bytes,
+            Self::InState(_, bytes) => bytes,
+        }
     }
 }
 
@@ -212,8 +254,8 @@ mod tests {
             value = value.patched(length, b"x");
             moves += usize::from(before != value.bytes().as_ptr());
         }
-        let Value::Other(other) = &value else { panic!("the value was patched") };
-        let capacity = other.1.capacity();
-        assert!(moves < 150 && capacity < other.1.len() * 9 / 8 + SPARE, "{moves} {capacity}");
+        let bytes = value.into_vec();
+        let capacity = bytes.capacity();
+        assert!(moves < 150 && capacity < bytes.len() * 9 / 8 + SPARE, "{moves} {capacity}");
     }
 }

@@ -125,8 +125,8 @@ impl Cluster {
     fn seal(&mut self, at: usize) {
         let site = &mut self.sites[at];
         for frame in site.store.take_frames() {
-            self.made[at].push(frame.bytes.clone());
-            site.log.push(frame.bytes);
+            self.made[at].push(frame.bytes.to_vec());
+            site.log.push(frame.bytes.into_vec());
         }
     }
 
@@ -154,7 +154,7 @@ impl Cluster {
         });
         if let Some(from) = *next {
             let (chunk, after) = site.store.snapshot_chunk(from, 1);
-            snapshot.push(chunk);
+            snapshot.push(chunk.into_vec());
             *next = after;
         }
     }
@@ -243,7 +243,7 @@ fn damaged_snapshots_do_no_harm() {
     let (chunk, _) = store.snapshot_chunk(Cursor::default(), 1 << 20);
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
-        let mut damaged = chunk.clone();
+        let mut damaged = chunk.to_vec();
         for _ in 0..rng.usize(1..4) {
             let at = rng.usize(..damaged.len());
             damaged[at] = rng.u8(..);

@@ -178,7 +178,7 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
         snapshot.add_chunk(&chunk).unwrap();
         next = after;
     }
-    sites.on_the_way[1].extend(frames.into_iter().map(|frame| frame.bytes));
+    sites.on_the_way[1].extend(frames.into_iter().map(|frame| frame.bytes.into_vec()));
     sites.stores[0] = snapshot;
     sites.call(0, "SADD k newer");
     assert_eq!(show(&sites.call(0, "SMEMBERS k")), "{new newer}");

@@ -103,7 +103,7 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
 fn a_snapshot_tells_a_retained_ttl_from_one_that_was_set() {
     let mut sites = Sites::apart(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
     sites.call(0, "INCR k");
-    sites.on_the_way[1].extend(sites.stores[0].take_frames().map(|frame| frame.bytes));
+    sites.on_the_way[1].extend(sites.stores[0].take_frames().map(|frame| frame.bytes.into_vec()));
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut restored = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     restored.add_chunk(&sites.stores[0].snapshot_chunk(Cursor::default(), 1 << 20).0).unwrap();

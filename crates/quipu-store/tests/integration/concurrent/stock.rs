@@ -247,7 +247,7 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
         store.expire(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
     }
     for frame in absent.take_frames() {
-        sites.on_the_way.iter_mut().for_each(|frames| frames.push(frame.bytes.clone()));
+        sites.on_the_way.iter_mut().for_each(|frames| frames.push(frame.bytes.to_vec()));
     }
     assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
 }

@@ -1,0 +1,208 @@
+//! Reference-counted bytes, which can be found again from a slice of them.
+
+use std::ops::{Deref, Range};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+/// All shared buffers of the process, in the order of their addresses.
+static BUFFERS: Mutex<Vec<(usize, Weak<SharedBuffer>)>> = Mutex::new(Vec::new());
+
+/// The memory of all shared buffers, and that of those with a stored value, in bytes.
+static MEMORY: AtomicUsize = AtomicUsize::new(0);
+static STORED_MEMORY: AtomicUsize = AtomicUsize::new(0);
+
+/// A stored value may keep other bytes of its buffer alive, up to its own length divided by this.
+const WASTE: usize = 16;
+
+/// A part of an immutable buffer. Clones share the buffer, also between threads.
+#[derive(Clone, Debug)]
+pub struct SharedBytes {
+    buffer: Arc<SharedBuffer>,
+    range: Range<usize>,
+}
+
+/// Shared bytes that are a value of a key. Their buffer counts as content, not as memory in transit.
+#[derive(Debug)]
+pub(crate) struct StoredBytes(SharedBytes);
+
+#[derive(Debug)]
+struct SharedBuffer {
+    bytes: Vec<u8>,
+    /// The number of [`StoredBytes`] in the buffer.
+    values: AtomicUsize,
+}
+
+impl SharedBytes {
+    /// The length from which slices are shared. Shorter ones are copied, which needs no lock and no lookup.
+    pub const MIN: usize = 4 << 20;
+
+    /// Makes a buffer shared.
+    pub fn new(mut bytes: Vec<u8>) -> Self {
+        bytes.shrink_to_fit();
+        MEMORY.fetch_add(bytes.len(), Relaxed);
+        let (address, range) = (bytes.as_ptr().addr(), 0..bytes.len());
+        let buffer = Arc::new(SharedBuffer { bytes, values: AtomicUsize::new(0) });
+        let mut buffers = buffers();
+        let at = buffers.partition_point(|(other, _)| *other < address);
+        buffers.insert(at, (address, Arc::downgrade(&buffer)));
+        Self { buffer, range }
+    }
+
+    /// Returns the memory of the shared buffers that hold no stored value, in bytes.
+    pub fn memory_in_transit() -> usize {
+        MEMORY.load(Relaxed).saturating_sub(STORED_MEMORY.load(Relaxed))
+    }
+
+    /// Refers to a slice of a shared buffer. Copies any other slice into a new one.
+    pub(super) fn of(slice: &[u8]) -> Self {
+        Self::find(slice).unwrap_or_else(|| Self::new(slice.to_vec()))
+    }
+
+    /// Returns the bytes without copying them, unless the buffer has other references.
+    pub fn try_into_vec(self) -> Result<Vec<u8>, Self> {
+        let Self { buffer, range } = self;
+        match Arc::try_unwrap(buffer) {
+            Ok(mut buffer) => {
+                let mut bytes = buffer.release();
+                bytes.truncate(range.end);
+                bytes.drain(..range.start);
+                Ok(bytes)
+            }
+            Err(buffer) => Err(Self { buffer, range }),
+        }
+    }
+
+    /// Leaves out the first `count` bytes.
+    pub(super) const fn advance(&mut self, count: usize) {
+        self.range.start += count;
+    }
+
+    fn find(slice: &[u8]) -> Option<Self> {
+        let address = slice.as_ptr().addr();
+        // The lock must be free before the buffer can be dropped.
+        let (begin, buffer) = {
+            let buffers = buffers();
+            let (begin, buffer) =
+                buffers[..buffers.partition_point(|(other, _)| *other <= address)].last()?;
+            (*begin, buffer.upgrade()?)
+        };
+        let range = address - begin..address - begin + slice.len();
+        (range.end <= buffer.bytes.len()).then_some(Self { buffer, range })
+    }
+}
+
+impl Deref for SharedBytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.buffer.bytes[self.range.clone()]
+    }
+}
+
+impl StoredBytes {
+    /// Refers to a slice that fills nearly all of a shared buffer. Copies any other slice into a new one.
+    pub(crate) fn of(slice: &[u8]) -> Self {
+        let fills = |found: &SharedBytes| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE;
+        SharedBytes::find(slice).filter(fills).unwrap_or_else(|| SharedBytes::new(slice.to_vec())).into()
+    }
+
+    /// Returns the bytes. Copies them only if the buffer has other references.
+    pub(crate) fn into_vec(self) -> Vec<u8> {
+        let bytes = self.0.clone();
+        drop(self);
+        bytes.try_into_vec().unwrap_or_else(|bytes| bytes.to_vec())
+    }
+}
+
+impl From<SharedBytes> for StoredBytes {
+    fn from(bytes: SharedBytes) -> Self {
+        if bytes.buffer.values.fetch_add(1, Relaxed) == 0 {
+            STORED_MEMORY.fetch_add(bytes.buffer.bytes.len(), Relaxed);
+        }
+        Self(bytes)
+    }
+}
+
+impl Clone for StoredBytes {
+    fn clone(&self) -> Self {
+        self.0.clone().into()
+    }
+}
+
+impl Drop for StoredBytes {
+    fn drop(&mut self) {
+        if self.0.buffer.values.fetch_sub(1, Relaxed) == 1 {
+            STORED_MEMORY.fetch_sub(self.0.buffer.bytes.len(), Relaxed);
+        }
+    }
+}
+
+impl Deref for StoredBytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl PartialEq for StoredBytes {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for StoredBytes {}
+
+impl SharedBuffer {
+    /// Takes the bytes, which can no longer be found afterwards.
+    fn release(&mut self) -> Vec<u8> {
+        let mut buffers = buffers();
+        if let Ok(at) = buffers.binary_search_by_key(&self.bytes.as_ptr().addr(), |(address, _)| *address) {
+            buffers.remove(at);
+        }
+        MEMORY.fetch_sub(self.bytes.len(), Relaxed);
+        std::mem::take(&mut self.bytes)
+    }
+}
+
+impl Drop for SharedBuffer {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+fn buffers() -> MutexGuard<'static, Vec<(usize, Weak<SharedBuffer>)>> {
+    // No change of the list can be interrupted halfway.
+    BUFFERS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_slices_of_a_shared_buffer_are_found() {
+        let (shared, plain) = (SharedBytes::new(vec![1; 100]), vec![1; 100]);
+        for range in [0..100, 0..1, 99..100, 20..50] {
+            assert!(std::ptr::eq(&*SharedBytes::of(&shared[range.clone()]), &shared[range.clone()]));
+            assert!(SharedBytes::find(&plain[range]).is_none());
+        }
+        let plain = shared.try_into_vec().unwrap();
+        assert!(SharedBytes::find(&plain).is_none());
+    }
+
+    #[test]
+    fn a_value_keeps_its_buffer_only_if_it_nearly_fills_it() {
+        let shared = SharedBytes::new((0..170).collect());
+        assert!(!std::ptr::eq(&*StoredBytes::of(&shared[20..]), &shared[20..]));
+        let value = StoredBytes::of(&shared[5..165]);
+        assert!(std::ptr::eq(&*value, &shared[5..165]));
+        let shared = shared.try_into_vec().unwrap_err();
+        assert_eq!(value.clone().into_vec(), shared[5..165]);
+        let address = shared.as_ptr();
+        drop(shared);
+        let bytes = value.into_vec();
+        assert_eq!((bytes.as_ptr(), bytes), (address, (5..165).collect()));
+    }
+}

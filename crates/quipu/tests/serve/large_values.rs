@@ -1,0 +1,88 @@
+//! A large value takes at most twice its size in each process, whatever happens to it.
+
+use crate::buffers::peak;
+use crate::{Client, Site, wait_for};
+
+/// The size of a value in megabytes. Two of them cause a snapshot.
+const SIZE: u64 = 40;
+
+/// The most megabytes that a server may take beyond its idle size. A third copy would exceed them.
+const LIMIT: u64 = SIZE * 5 / 2;
+
+fn value(byte: u8) -> Vec<u8> {
+    let mut value = vec![byte; usize::try_from(SIZE << 20).unwrap()];
+    // A shifted value would be noticed.
+    value[0] = b'<';
+    value
+}
+
+/// Sends a command in which `#` stands for the value.
+fn send(client: &mut Client, line: &str, value: &[u8]) {
+    client.send(format!("*{}\r\n", line.split(' ').count()).as_bytes());
+    for word in line.split(' ').map(|word| if word == "#" { value } else { word.as_bytes() }) {
+        client.send(format!("${}\r\n", word.len()).as_bytes());
+        client.send(word);
+        client.send(b"\r\n");
+    }
+}
+
+/// Reads the value at a site, and checks the site's peak memory so far.
+#[track_caller]
+fn check(site: &Site, idle: u64, read: &str, value: &[u8]) {
+    assert!(site.client().call_for_bytes(read) == value, "{read} at {}", site.name);
+    assert!(peak(site) - idle <= LIMIT, "{} MB at {}", peak(site) - idle, site.name);
+}
+
+#[test]
+fn a_string_is_written_replicated_replaced_saved_and_recovered() {
+    let mut paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+    let idle = peak(&paris);
+    let mut client = paris.client();
+    let [first, second] = [b'a', b'b'].map(value);
+    for (line, value) in [("SET k #", &first), ("SET k # EX 1000", &second)] {
+        send(&mut client, line, value);
+        assert_eq!(client.reply(), "+OK");
+        check(&paris, idle, "GET k", value);
+        client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
+        check(&tokyo, idle, "GET k", value);
+    }
+    wait_for("a snapshot", || paris.files().find(|name| name.starts_with("copy-0")));
+    check(&paris, idle, "GET k", &second);
+    check(&Site::join("oslo", &paris), idle, "GET k", &second);
+    for site in [&mut paris, &mut tokyo] {
+        site.kill();
+        site.restart();
+        check(site, idle, "GET k", &second);
+    }
+}
+
+#[test]
+fn a_field_is_written_in_a_transaction_and_recovered() {
+    let mut site = Site::start("paris", "");
+    let (idle, value) = (peak(&site), value(b'a'));
+    let mut client = site.client();
+    client.expect(&[("HSET k small 1", ":1"), ("MULTI", "+OK")]);
+    send(&mut client, "HSET k large #", &value);
+    assert_eq!([client.reply(), client.call("EXEC")], ["+QUEUED", "*[:1]"]);
+    check(&site, idle, "HGET k large", &value);
+    site.kill();
+    site.restart();
+    check(&site, idle, "HGET k large", &value);
+}
+
+#[test]
+fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    send(&mut client, "SET k #", &value(b'a'));
+    // These commands are in the same buffer as the value.
+    client.send(b"GETRANGE k 0 1\r\nAPPEND k !\r\nGETRANGE k -2 -1\r\n");
+    let length = format!(":{}", (SIZE << 20) + 1);
+    assert_eq!([(); 4].map(|()| client.reply()), ["+OK", "\"<a\"", &length, "\"a!\""]);
+    send(&mut client, "SET k #", &value(b'b'));
+    assert_eq!(client.reply(), "+OK");
+    let used = site.info("used_memory") >> 20;
+    assert!((SIZE..SIZE + 5).contains(&used), "{used} MB");
+}
