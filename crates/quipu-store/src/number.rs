@@ -318,12 +318,12 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
 /// Parses an integer as Redis does: `+`, leading zeros and spaces are errors, so it has one spelling.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
-    let plain = match digits {
-        [b'0'] => text.len() == 1,
-        [b'1'..=b'9', rest @ ..] => rest.len() < 19 && rest.iter().all(u8::is_ascii_digit),
-        _ => false,
-    };
-    if plain { std::str::from_utf8(text).ok()?.parse().ok() } else { None }
+    if !matches!(digits, [b'1'..=b'9', ..]) || digits.len() > 19 {
+        return (text == b"0").then_some(0);
+    }
+    let add = |sum: u64, digit: &u8| digit.is_ascii_digit().then(|| 10 * sum + u64::from(digit - b'0'));
+    let size = digits.iter().try_fold(0, add)?;
+    if digits.len() < text.len() { 0_i64.checked_sub_unsigned(size) } else { size.try_into().ok() }
 }
 
 impl PartialOrd for Number {

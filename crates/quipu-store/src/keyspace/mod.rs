@@ -16,7 +16,7 @@ mod ids;
 mod increments;
 mod moves;
 mod object;
-mod plain;
+pub(crate) mod plain;
 mod uses;
 
 use std::collections::BTreeSet;

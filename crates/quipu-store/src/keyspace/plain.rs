@@ -31,6 +31,12 @@ pub(super) fn expiry_of(object: &Object) -> Option<u64> {
     object.expiries.only().filter(|_| object.is_written_string()).map(|expiry| expiry.until)
 }
 
+/// Returns true for a plain string that was written before its expiry, and has expired by a time.
+pub(crate) fn has_expired(object: &Object, time: u64, history: &History) -> bool {
+    let is_hidden_by = |expiry| !object.scalar.has(&|dot| history.time(dot) >= expiry);
+    expiry_of(object).is_some_and(|expiry| expiry <= time && is_hidden_by(expiry))
+}
+
 /// Returns the plain string that a change writes to a key without content, or `None` for other changes.
 pub(super) fn create(change: &Change<'_>, author: &Author<'_>, history: &History) -> Option<Object> {
     let Change::Write { at: Target { field: None, .. }, time, value, keeps_expiry: false, .. } = change

@@ -9,6 +9,7 @@ use crate::number::Number;
 pub(crate) type Args<'a> = &'a [&'a [u8]];
 
 /// Returns true if an argument is this keyword. Case is ignored.
+#[inline]
 pub(crate) const fn is(arg: &[u8], keyword: &str) -> bool {
     arg.eq_ignore_ascii_case(keyword.as_bytes())
 }

@@ -13,7 +13,7 @@ use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use crate::causal::{Dot, HELD, real_expiry};
 use crate::database::{Databases, RESERVED};
 use crate::format::TIMED;
-use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED};
+use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED, plain};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::stock::is_stock;
@@ -193,6 +193,12 @@ impl Store {
     /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.keys.object(key) else { return };
+        if since == 0 && plain::has_expired(object, until, &self.history) {
+            // Nothing stays, so there are no bounds to compute.
+            let (marks, increments, keeps) = Default::default();
+            let key = Bytes::new(key);
+            return self.change(&Change::Free { key, from: 0, until: NEVER, marks, increments, keeps });
+        }
         // An absent site could bring the older units back, without the newer sales.
         if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
             return;

@@ -99,7 +99,12 @@ impl<'a> SetOptions<'a> {
         let mut parsed = Self::default();
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
+            let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
+            let has_ttl = parsed.time.is_some() || parsed.keeps_expiry || parsed.persists;
             match () {
+                () if !has_ttl && let Some(unit) = choice(option, &units) => {
+                    parsed.time = Some((rest.next().ok_or(ErrorReply::SYNTAX)?, unit));
+                }
                 () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
                 () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
                 () if is_set && is(option, "get") => parsed.answers_old = true,
@@ -110,14 +115,7 @@ impl<'a> SetOptions<'a> {
                     let expected = rest.next().filter(|_| is_only).ok_or(ErrorReply::SYNTAX)?;
                     parsed.comparison = Some((new, expected));
                 }
-                () if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists => {
-                    return Err(ErrorReply::SYNTAX);
-                }
-                () => {
-                    let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
-                    parsed.time =
-                        Some(rest.next().copied().zip(choice(option, &units)).ok_or(ErrorReply::SYNTAX)?);
-                }
+                () => return Err(ErrorReply::SYNTAX),
             }
         }
         let has_two_conditions = parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
