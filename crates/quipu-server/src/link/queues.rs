@@ -7,7 +7,7 @@ use quipu_site::Class;
 use quipu_store::Rope;
 use serde_bytes::Bytes;
 
-use crate::net::framing::frame;
+use crate::net::framing::{frame, frame_with};
 use crate::net::signal::Signal;
 
 /// The size of a chunk, and of a class's turn, in bytes.
@@ -111,7 +111,9 @@ impl SendQueues {
 
     /// Takes all heartbeats and about `room` bytes of others. `position` counts the bytes sent so far.
     pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
-        let mut batch = Vec::new();
+        // A batch that grows is copied. A frame is usually most of it, and the last turn can exceed the room.
+        let frame = self.by_class[Class::Data as usize].messages.front().map_or(0, Rope::len);
+        let mut batch = Vec::with_capacity(frame.min(room) + frame.min(2 * CHUNK));
         while self.has(Class::Heartbeat) {
             batch = self.append(Class::Heartbeat, batch, position)?;
         }
@@ -164,7 +166,7 @@ impl SendQueues {
             queue.offset = offset + bytes.len();
             let length = message.len() as u64;
             let chunk = Signal::Chunk { class: class as u8, offset: offset as u64, length, bytes };
-            let batch = frame(batch, &chunk.encode())?;
+            let batch = frame_with(batch, |batch| chunk.append_to(batch))?;
             if queue.offset < message.len() {
                 return Ok(batch);
             }

@@ -27,10 +27,20 @@ pub(crate) async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl 
 }
 
 /// Appends a message to the bytes of others, so that they can be sent together.
-pub(crate) fn frame(mut bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
-    let length = u32::try_from(message.len()).map_err(io::Error::other)?;
-    bytes.extend_from_slice(&length.to_le_bytes());
-    bytes.extend_from_slice(message);
+pub(crate) fn frame(bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
+    frame_with(bytes, |mut bytes| {
+        bytes.extend_from_slice(message);
+        bytes
+    })
+}
+
+/// Appends a message that `append` encodes in place, without a copy.
+pub(crate) fn frame_with(mut bytes: Vec<u8>, append: impl FnOnce(Vec<u8>) -> Vec<u8>) -> io::Result<Vec<u8>> {
+    bytes.extend_from_slice(&[0; 4]);
+    let begin = bytes.len();
+    let mut bytes = append(bytes);
+    let length = u32::try_from(bytes.len() - begin).map_err(io::Error::other)?;
+    bytes[begin - 4..begin].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
 }
 

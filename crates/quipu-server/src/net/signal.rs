@@ -62,6 +62,12 @@ impl<'a> Signal<'a> {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![TAG]).expect("a signal has no part that cannot be encoded")
+        self.append_to(Vec::new())
+    }
+
+    /// Appends the encoded signal to other bytes.
+    pub(crate) fn append_to(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+        bytes.push(TAG);
+        postcard::to_extend(self, bytes).expect("a signal has no part that cannot be encoded")
     }
 }

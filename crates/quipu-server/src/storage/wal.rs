@@ -193,7 +193,7 @@ impl Wal for FileWal {
         }
         self.recent.push_back(CachedFrame { position: self.end, next, since: now, frame });
         self.end = next;
-        if self.recent_bytes > MAX_CACHED {
+        if self.recent_bytes > MAX_CACHED || !self.shared.is_empty() {
             self.free_frames(0);
         }
     }

@@ -8,6 +8,9 @@ use serde::Serialize;
 
 use super::shared::SharedBytes;
 
+/// The length from which a whole frame or message is shared. Shorter ones are copied within the processor's cache.
+const MIN_WHOLE: usize = 64 << 10;
+
 /// A growing buffer that refers to large slices instead of copying them. Without those, it is a `Vec<u8>`.
 ///
 /// Frames, records, messages and the chunks of snapshots are ropes. Code that only passes them on uses
@@ -34,15 +37,20 @@ impl Rope {
         Vec::with_capacity(capacity).into()
     }
 
-    /// Takes a buffer. If it is large, other ropes and the keyspace then share its large slices.
+    /// Takes a buffer. If it is large, clones and other ropes share it, and the keyspace shares its large slices.
     #[inline]
     pub fn sharing(bytes: Vec<u8>) -> Self {
-        if bytes.len() < SharedBytes::MIN {
-            return bytes.into();
-        }
-        let mut rope = Self::default();
-        rope.push_shared(SharedBytes::new(bytes));
+        let mut rope = Self::from(bytes);
+        rope.share_tail();
         rope
+    }
+
+    /// Lets clones and other ropes share the bytes after the last shared piece, if there are many.
+    pub(crate) fn share_tail(&mut self) {
+        if self.tail.len() >= MIN_WHOLE {
+            let tail = std::mem::take(&mut self.tail);
+            self.push_shared(SharedBytes::new(tail));
+        }
     }
 
     /// Appends bytes.
@@ -236,11 +244,11 @@ impl From<Vec<u8>> for Rope {
 impl From<&[u8]> for Rope {
     #[inline]
     fn from(bytes: &[u8]) -> Self {
-        if bytes.len() < SharedBytes::MIN {
-            return bytes.to_vec().into();
-        }
         let mut rope = Self::default();
-        rope.push_large(bytes);
+        match (bytes.len() >= MIN_WHOLE).then(|| SharedBytes::filled_by(bytes)).flatten() {
+            Some(shared) => rope.push_shared(shared),
+            None => rope.push(bytes),
+        }
         rope
     }
 }
@@ -276,10 +284,11 @@ impl Flavor for RopeFlavor<'_> {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        if bytes.len() < SharedBytes::MIN {
-            self.0.tail.extend_from_slice(bytes);
-        } else {
-            self.0.push_large(bytes);
+        match bytes {
+            // Most tags and lengths are one byte, which needs no call of `memcpy`.
+            [byte] => self.0.tail.push(*byte),
+            _ if bytes.len() < SharedBytes::MIN => self.0.tail.extend_from_slice(bytes),
+            _ => self.0.push_large(bytes),
         }
         Ok(())
     }
@@ -323,6 +332,13 @@ mod tests {
             }
             assert_eq!(rope.into_vec(), expected, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn a_frame_is_shared_with_its_message_but_not_with_a_whole_file() {
+        let buffer = Rope::sharing(vec![7; 4 * MIN_WHOLE]);
+        let is_shared = |slice: &[u8]| std::ptr::eq(&*Rope::from(slice).clone(), slice);
+        assert!(is_shared(&buffer[4..]) && !is_shared(&buffer[..2 * MIN_WHOLE]));
     }
 
     #[test]

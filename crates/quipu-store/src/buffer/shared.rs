@@ -12,7 +12,7 @@ static BUFFERS: Mutex<Vec<(usize, Weak<SharedBuffer>)>> = Mutex::new(Vec::new())
 static MEMORY: AtomicUsize = AtomicUsize::new(0);
 static STORED_MEMORY: AtomicUsize = AtomicUsize::new(0);
 
-/// A stored value may keep other bytes of its buffer alive, up to its own length divided by this.
+/// A slice that is kept for long may keep other bytes of its buffer alive, up to its own length divided by this.
 const WASTE: usize = 16;
 
 /// A part of an immutable buffer. Clones share the buffer, also between threads.
@@ -59,6 +59,11 @@ impl SharedBytes {
         Self::find(slice).unwrap_or_else(|| Self::new(slice.to_vec()))
     }
 
+    /// Refers to a slice that fills nearly all of a shared buffer. Returns `None` for any other slice.
+    pub(super) fn filled_by(slice: &[u8]) -> Option<Self> {
+        Self::find(slice).filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE)
+    }
+
     /// Returns the bytes without copying them, unless the buffer has other references.
     pub fn try_into_vec(self) -> Result<Vec<u8>, Self> {
         let Self { buffer, range } = self;
@@ -103,8 +108,7 @@ impl Deref for SharedBytes {
 impl StoredBytes {
     /// Refers to a slice that fills nearly all of a shared buffer. Copies any other slice into a new one.
     pub(crate) fn of(slice: &[u8]) -> Self {
-        let fills = |found: &SharedBytes| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE;
-        SharedBytes::find(slice).filter(fills).unwrap_or_else(|| SharedBytes::new(slice.to_vec())).into()
+        SharedBytes::filled_by(slice).unwrap_or_else(|| SharedBytes::new(slice.to_vec())).into()
     }
 
     /// Returns the bytes. Copies them only if the buffer has other references.

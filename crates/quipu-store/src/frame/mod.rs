@@ -78,6 +78,8 @@ impl Frame {
         bytes.encode(header);
         bytes.append(changes);
         bytes.push(increments);
+        // The WAL, the disk's thread, each link and the memory for flushes all keep the frame for a while.
+        bytes.share_tail();
         Self::of(header, bytes)
     }
 
