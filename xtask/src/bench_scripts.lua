@@ -182,12 +182,21 @@ for _ = 1, 60000 do
 end
 return sum
 
---- string.gsub and gmatch
+--- string.gmatch
 local text, sum = string.rep('the quick brown fox jumps over the lazy dog ', 20), 0
-for _ = 1, 400 do
+for _ = 1, 1500 do
   for word in text:gmatch('%a+') do sum = sum + #word end
-  sum = sum + #text:gsub('o', '00') + #text:gsub('%s+', '_') + #text:gsub('%w+', string.upper)
 end
+return sum
+
+--- string.gsub
+local text, sum = string.rep('the quick brown fox jumps over the lazy dog ', 20), 0
+for _ = 1, 1500 do sum = sum + #text:gsub('o', '00') + #text:gsub('%s+', '_') end
+return sum
+
+--- string.gsub with a function
+local text, sum = string.rep('the quick brown fox jumps over the lazy dog ', 20), 0
+for _ = 1, 800 do sum = sum + #text:gsub('%w+', function(word) return #word end) + #text:gsub('%w+', string.upper) end
 return sum
 
 --- table.insert and concat

@@ -71,7 +71,21 @@ pub(crate) struct Local {
     pub(crate) name: Rc<str>,
     /// True if an inner function uses the variable.
     pub(crate) is_captured: Cell<bool>,
+    /// True if the variable is assigned after its declaration.
+    pub(crate) is_assigned: Cell<bool>,
     pub(crate) register: Cell<u8>,
+}
+
+impl Local {
+    pub(crate) fn new(name: &Rc<str>) -> Rc<Self> {
+        let (is_captured, is_assigned) = (Cell::new(false), Cell::new(false));
+        Rc::new(Self { name: Rc::clone(name), is_captured, is_assigned, register: Cell::new(0) })
+    }
+
+    /// Returns true if the variable lives in a cell that functions share. They copy any other variable.
+    pub(crate) fn needs_cell(&self) -> bool {
+        self.is_captured.get() && self.is_assigned.get()
+    }
 }
 
 /// The place from which a function captures a variable.

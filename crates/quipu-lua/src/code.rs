@@ -13,6 +13,7 @@ pub(crate) const CONSTANTS: u16 = 256;
 
 /// An instruction. `to`, `from`, `at` and `cell` are registers; `x`, `y` and `z` are operands: registers or constants.
 #[derive(Clone, Copy, Debug)]
+#[repr(align(8))]
 pub(crate) enum Op {
     Move {
         to: u8,
@@ -30,7 +31,7 @@ pub(crate) enum Op {
         to: u8,
         value: bool,
     },
-    /// Puts the value of a register into a new captured variable.
+    /// Puts the value of a register into the cell of a new captured variable.
     Capture {
         at: u8,
     },
@@ -131,7 +132,7 @@ pub(crate) enum Op {
         is: bool,
         to: u32,
     },
-    /// The comparisons skip the next instruction unless the result is `is`.
+    /// The comparisons skip the next instruction, a jump, unless the result is `is`.
     Equal {
         x: u16,
         y: u16,
@@ -214,7 +215,7 @@ pub(crate) enum Capture {
 
 /// A compiled function.
 pub(crate) struct Proto {
-    pub(crate) code: Rc<[Op]>,
+    pub(crate) code: Box<[Op]>,
     /// The line of each instruction.
     pub(crate) lines: Box<[u32]>,
     pub(crate) constants: Box<[Value]>,
@@ -235,7 +236,7 @@ impl Proto {
     /// Creates a function without instructions.
     pub(crate) fn empty(meter: &Rc<Meter>) -> Self {
         Self {
-            code: Rc::default(),
+            code: Box::default(),
             lines: Box::default(),
             constants: Box::default(),
             protos: Box::default(),

@@ -1,7 +1,7 @@
 //! A tree to instructions.
 //!
-//! Each local variable has a register. Expressions are computed in the registers after them. Variables that inner functions
-//! use are in cells of their own, which the register refers to.
+//! Each local variable has a register. Expressions are computed in the registers after them. Inner functions copy the
+//! variables that they use. Those that are also assigned are in cells of their own, which the register refers to.
 
 mod expressions;
 
@@ -12,15 +12,24 @@ use crate::code::{ALL, Capture, Op, Proto};
 use crate::lexer::Problem;
 use crate::memory::{Charge, Meter};
 use crate::parser::parse;
-use crate::value::{Text, Value};
+use crate::table::Table;
+use crate::value::Value;
 
 /// Most registers of a function.
 const REGISTERS: u8 = 250;
 
-/// The compiler of one function.
-struct Compiler<'a> {
+/// The parts of the compiler that the functions of a program share.
+struct Unit<'a> {
     meter: &'a Rc<Meter>,
     source: &'a Rc<str>,
+    /// The texts that the machine keeps, and the program's other ones. Equal constants are one object.
+    names: &'a Table,
+    texts: Table,
+}
+
+/// The compiler of one function.
+struct Compiler<'a> {
+    unit: &'a Unit<'a>,
     code: Vec<Op>,
     lines: Vec<u32>,
     constants: Vec<Value>,
@@ -34,17 +43,21 @@ struct Compiler<'a> {
     breaks: Vec<Vec<usize>>,
 }
 
-/// Compiles a program. `source` is the name that errors show.
-pub(crate) fn compile(program: &[u8], source: &Rc<str>, meter: &Rc<Meter>) -> Result<Rc<Proto>, String> {
+/// Compiles a program. `source` is the name that errors show. `names` has the texts that the machine keeps.
+pub(crate) fn compile(
+    program: &[u8],
+    source: &Rc<str>,
+    names: &Table,
+    meter: &Rc<Meter>,
+) -> Result<Rc<Proto>, String> {
     let show = |problem: Problem| format!("{source}:{}: {}", problem.line, problem.text);
     let function = parse(program).map_err(show)?;
-    compile_function(&function, source, meter).map_err(show)
+    compile_function(&function, &Unit { meter, source, names, texts: Table::new(0, 0, meter) }).map_err(show)
 }
 
-fn compile_function(function: &Function, source: &Rc<str>, meter: &Rc<Meter>) -> Result<Rc<Proto>, Problem> {
+fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, Problem> {
     let mut compiler = Compiler {
-        meter,
-        source,
+        unit,
         code: Vec::new(),
         lines: Vec::new(),
         constants: Vec::new(),
@@ -77,7 +90,7 @@ fn compile_function(function: &Function, source: &Rc<str>, meter: &Rc<Meter>) ->
         + size_of_val(&*compiler.constants)
         + compiler.names.iter().map(|name| size_of_val(name) + name.2.len()).sum::<usize>();
     Ok(Rc::new(Proto {
-        size: Charge::new(size, meter),
+        size: Charge::new(size, unit.meter),
         code: compiler.code.into(),
         lines: compiler.lines.into(),
         constants: compiler.constants.into(),
@@ -87,7 +100,7 @@ fn compile_function(function: &Function, source: &Rc<str>, meter: &Rc<Meter>) ->
         has_varargs: function.has_varargs,
         registers: compiler.registers,
         names: compiler.names.into(),
-        source: Rc::clone(source),
+        source: Rc::clone(unit.source),
     }))
 }
 
@@ -117,7 +130,7 @@ impl Compiler<'_> {
     /// Begins the life of a variable whose value is in a register.
     fn begin(&mut self, local: &Rc<Local>, register: u8) {
         local.register.set(register);
-        if local.is_captured.get() {
+        if local.needs_cell() {
             self.emit(Op::Capture { at: register });
         }
     }
@@ -157,15 +170,14 @@ impl Compiler<'_> {
         }
     }
 
-    fn lead_here(&mut self, jumps: &[usize]) {
-        let here = self.here();
+    fn lead_all(&mut self, jumps: &[usize], target: usize) {
         for jump in jumps {
-            self.lead(*jump, here);
+            self.lead(*jump, target);
         }
     }
 
-    fn jump_to(&mut self, target: usize) {
-        self.emit(Op::Jump { to: target as u32 });
+    fn lead_here(&mut self, jumps: &[usize]) {
+        self.lead_all(jumps, self.here());
     }
 
     /// Compiles a block, and frees the registers of its variables.
@@ -193,13 +205,14 @@ impl Compiler<'_> {
             Statement::Call(call) => _ = self.call(call, 0)?,
             Statement::Do(body) => self.block(body)?,
             Statement::While(condition, body) => {
-                let begin = self.here();
-                let mut end = Vec::new();
-                self.jump(condition, false, &mut end)?;
+                // The condition follows the body, so that a round needs only one jump.
+                let (entry, line, mut again) = (self.emit(Op::Jump { to: 0 }), self.line, Vec::new());
                 self.breaks.push(Vec::new());
                 self.block(body)?;
-                self.jump_to(begin);
-                self.lead_here(&end);
+                self.lead_here(&[entry]);
+                self.line = line;
+                self.jump(condition, true, &mut again)?;
+                self.lead_all(&again, entry + 1);
                 self.end_loop();
             }
             Statement::Repeat(body, condition) => {
@@ -207,9 +220,7 @@ impl Compiler<'_> {
                 self.breaks.push(Vec::new());
                 self.statements(body)?;
                 self.jump(condition, false, &mut again)?;
-                for jump in again {
-                    self.lead(jump, begin);
-                }
+                self.lead_all(&again, begin);
                 self.end_loop();
             }
             Statement::If(branches, other) => self.branches(branches, other.as_ref())?,
@@ -244,7 +255,7 @@ impl Compiler<'_> {
 
     fn local_function(&mut self, local: &Rc<Local>, function: &Function) -> Result<(), Problem> {
         let at = self.take(1)?;
-        if local.is_captured.get() {
+        if local.needs_cell() {
             self.emit(Op::Nil { to: at, count: 1 });
         }
         self.begin(local, at);
@@ -257,7 +268,7 @@ impl Compiler<'_> {
     /// Puts a value into a variable.
     fn store(&mut self, local: &Local, x: u16) {
         let register = local.register.get();
-        if local.is_captured.get() {
+        if local.needs_cell() {
             self.emit(Op::SetCaptured { cell: register, x });
         } else {
             self.emit(Op::Move { to: register, from: x as u8 });
@@ -330,6 +341,12 @@ impl Compiler<'_> {
             self.emit(Op::Return { at, count: ALL });
             return Ok(());
         }
+        if let [Expr::Local(local)] = values
+            && !local.needs_cell()
+        {
+            self.emit(Op::Return { at: local.register.get(), count: 1 });
+            return Ok(());
+        }
         let first = self.free;
         let count = self.push_all(values)?;
         self.emit(Op::Return { at: first, count });
@@ -338,7 +355,13 @@ impl Compiler<'_> {
 
     /// Returns an operand for a text.
     fn text(&mut self, text: &[u8]) -> Result<u16, Problem> {
-        let value = Value::Text(Text::new(text, self.meter));
-        self.constant_operand(value)
+        self.constant_operand(self.unit.text(text))
+    }
+}
+
+impl Unit<'_> {
+    fn text(&self, bytes: &[u8]) -> Value {
+        let name = self.names.get_text(bytes);
+        if name.is_nil() { self.texts.intern(bytes).into() } else { name }
     }
 }

@@ -18,7 +18,7 @@
 //! static DOUBLE: Native = Native::of_host("double", 0);
 //!
 //! let mut machine = Machine::new(7);
-//! machine.globals().set(machine.maker().text(b"double"), quipu_lua::Value::Native(&DOUBLE));
+//! machine.globals().set(&machine.name("double"), quipu_lua::Value::Native(&DOUBLE));
 //! let program = machine.compile(b"local n = 1 while n < 100 do n = double(n) end return n", "example")?;
 //!
 //! machine.begin(&program, 1 << 20, 7);
@@ -43,8 +43,9 @@
 //!
 //! # Code map
 //! - `lexer.rs`, `parser.rs`, `ast.rs`: text to tree. `compiler.rs`, `code.rs`: tree to instructions.
-//! - `machine.rs`, `machine/`, `thread.rs`: their execution. `native.rs`: functions of Rust. `task.rs`: those that pause.
-//! - `value.rs`, `table.rs`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
+//! - `machine.rs`, `machine/`, `thread.rs`: their execution. `machine/fast.rs` is the inner loop.
+//! - `native.rs`: functions of Rust. `task.rs`: those that pause.
+//! - `value.rs`, `text.rs`, `table.rs`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
 //! - `library/`: one file for each library. `library/prelude.lua`: the functions that call others.
 
 #![allow(
@@ -54,6 +55,10 @@
     reason = "Lua converts between kinds of numbers everywhere, and positions fit"
 )]
 #![allow(clippy::float_cmp, reason = "equality in Lua is exact")]
+#![allow(
+    clippy::inline_always,
+    reason = "a call in the inner loop moves its state from registers into memory"
+)]
 #![allow(clippy::unnecessary_wraps, reason = "all functions of a library have one type")]
 
 mod ast;
@@ -68,11 +73,13 @@ mod number;
 mod parser;
 mod table;
 mod task;
+mod text;
 mod thread;
 mod value;
 
 pub use machine::{Error, Host, Machine, Program, Progress};
 pub use native::{Call, Maker, Native, Run};
-pub use number::{general, to_integer};
+pub use number::{general, to_integer, write_number};
 pub use table::Table;
-pub use value::{Closure, Coroutine, Text, Value};
+pub use text::Text;
+pub use value::{Closure, Coroutine, Float, Value};

@@ -3,6 +3,7 @@
 
 mod base;
 mod bits;
+mod class;
 mod format;
 mod json;
 mod json_reader;
@@ -10,6 +11,7 @@ mod math;
 mod msgpack;
 mod pack;
 mod pattern;
+mod sort;
 mod strings;
 mod tables;
 
@@ -31,7 +33,7 @@ pub(crate) struct Settings {
 
 /// Functions that only the prelude can call, as its arguments.
 static HIDDEN: [Native; 7] = [
-    Native::new("gmatch", strings::search),
+    Native::new("gmatch", strings::next_match),
     Native::new("gsub", strings::gsub),
     Native::special("resume", Kind::Wrapped),
     Native::new("error", base::error_for_caller),
@@ -50,10 +52,9 @@ impl Host for NoHost {
 
 /// Fills the global variables of a new machine.
 pub(crate) fn install(machine: &mut Machine) {
-    let globals = machine.globals.clone();
+    let globals = machine.shared.globals.clone();
     add(machine, &globals, base::FUNCTIONS);
-    let set =
-        |table: &Table, name: &str, value: Value| table.set(machine.maker().text(name.as_bytes()), value);
+    let set = |table: &Table, name: &str, value: Value| table.set(&machine.name(name), value);
     set(&globals, "_G", Value::Table(globals.clone()));
     set(&globals, "_VERSION", machine.maker().text(b"Lua 5.1"));
     for (name, functions) in [
@@ -72,12 +73,12 @@ pub(crate) fn install(machine: &mut Machine) {
     }
     let library =
         |name: &str| globals.get_text(name.as_bytes()).table().cloned().unwrap_or_else(|| globals.clone());
-    set(&library("math"), "pi", Value::Number(std::f64::consts::PI));
-    set(&library("math"), "huge", Value::Number(f64::INFINITY));
+    set(&library("math"), "pi", Value::from(std::f64::consts::PI));
+    set(&library("math"), "huge", Value::from(f64::INFINITY));
     set(&library("cjson"), "null", Value::Null);
     set(&library("cjson"), "_NAME", machine.maker().text(b"cjson"));
     set(&library("cjson"), "_VERSION", machine.maker().text(b"2.1.0"));
-    set(&machine.strings, "__index", Value::Table(library("string")));
+    set(&machine.shared.strings, "__index", Value::Table(library("string")));
     let program = machine.compile(PRELUDE, "").expect("the prelude is valid");
     let hidden: Vec<_> = HIDDEN.iter().map(Value::Native).collect();
     machine.begin_with(&program, &hidden, usize::MAX, 0);
@@ -88,6 +89,6 @@ pub(crate) fn install(machine: &mut Machine) {
 
 fn add(machine: &Machine, table: &Table, functions: &'static [Native]) {
     for function in functions {
-        table.set(machine.maker().text(function.name.as_bytes()), Value::Native(function));
+        table.set(&machine.name(function.name), Value::Native(function));
     }
 }

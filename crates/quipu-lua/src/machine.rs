@@ -5,6 +5,8 @@
 
 mod calls;
 mod errors;
+mod fast;
+mod names;
 mod operators;
 mod tables;
 
@@ -16,26 +18,24 @@ use crate::library;
 use crate::memory::Meter;
 use crate::native::{Call, Maker};
 use crate::table::Table;
-use crate::task::Task;
-use crate::thread::{Frame, Then, Thread};
+use crate::thread::{Paused, Then, Thread};
 use crate::value::{Closure, Coroutine, Value};
 
 pub use errors::Error;
+pub(crate) use names::Event;
+use names::Names;
 
 /// Instructions between two looks at time and memory.
-const ROUND: u64 = 64;
+const ROUND: i64 = 1024;
 
 /// A machine that runs one program after the other. They share the global variables.
 pub struct Machine {
-    pub(crate) meter: Rc<Meter>,
-    pub(crate) globals: Table,
-    /// The metatable of texts.
-    pub(crate) strings: Table,
+    pub(crate) shared: Shared,
     pub(crate) thread: Thread,
     /// The threads that wait for a coroutine, innermost last.
     parents: Vec<Parent>,
     /// The library call that has paused.
-    paused: Option<Paused>,
+    paused: Option<Box<Paused>>,
     /// The function of threads that have not begun.
     idle: Rc<Closure>,
     /// The values that the owner holds between programs.
@@ -54,23 +54,24 @@ pub struct Machine {
     pub(crate) settings: library::Settings,
 }
 
+/// The parts of a machine that all its threads use.
+pub(crate) struct Shared {
+    pub(crate) meter: Rc<Meter>,
+    pub(crate) globals: Table,
+    /// The metatable of texts.
+    pub(crate) strings: Table,
+    pub(crate) names: Names,
+}
+
 /// A thread that has resumed a coroutine.
 struct Parent {
-    thread: Thread,
+    thread: Box<Thread>,
     child: Rc<Coroutine>,
     /// The position of the call that resumed it, and the use of its results.
     at: usize,
     then: Then,
     /// True for `coroutine.wrap`, which passes errors on.
     is_wrapped: bool,
-}
-
-/// A library call that has paused, with the position of its function, the number of arguments and the use of its results.
-struct Paused {
-    task: Task,
-    at: usize,
-    count: usize,
-    then: Then,
 }
 
 /// A compiled program.
@@ -113,13 +114,11 @@ impl Machine {
     pub fn new(seed: u64) -> Self {
         let meter = Meter::new(seed);
         meter.allow(usize::MAX);
-        let globals = Table::new(0, 64, &meter);
+        let (globals, strings) = (Table::new(0, 64, &meter), Table::new(0, 1, &meter));
         let idle = Closure::new(Rc::new(Proto::empty(&meter)), Box::default());
         let mut machine = Self {
-            strings: Table::new(0, 1, &meter),
-            globals,
             thread: Thread::new(&idle, &meter),
-            meter,
+            shared: Shared { globals, strings, names: Names::new(&meter), meter },
             paused: None,
             idle,
             kept: Vec::new(),
@@ -139,17 +138,23 @@ impl Machine {
 
     /// Returns the table of global variables.
     pub const fn globals(&self) -> &Table {
-        &self.globals
+        &self.shared.globals
     }
 
     /// Returns the metatable of all texts.
     pub const fn strings(&self) -> &Table {
-        &self.strings
+        &self.shared.strings
     }
 
     /// Returns a maker of texts and tables.
     pub fn maker(&self) -> Maker {
-        Maker(Rc::clone(&self.meter))
+        Maker(Rc::clone(&self.shared.meter))
+    }
+
+    /// Returns a text that stays for good, for a key of a library. Programs that are compiled later use the same object,
+    /// and tables find such keys fastest.
+    pub fn name(&self, name: &str) -> Value {
+        self.shared.names.all().intern(name.as_bytes()).into()
     }
 
     /// Protects a value from collections, which empty the tables that neither a global variable nor the program holds.
@@ -159,12 +164,12 @@ impl Machine {
 
     /// Returns the bytes in use.
     pub fn memory(&self) -> usize {
-        self.meter.used()
+        self.shared.meter.used()
     }
 
     /// Compiles a program. Errors show `name` and a line.
     pub fn compile(&self, program: &[u8], name: &str) -> Result<Program, String> {
-        compile(program, &name.into(), &self.meter).map(Program)
+        compile(program, &name.into(), self.shared.names.all(), &self.shared.meter).map(Program)
     }
 
     /// Begins a program that may use this many bytes. `seed` decides what `math.random` returns.
@@ -175,8 +180,8 @@ impl Machine {
     /// Begins a program with arguments, which it finds in `...`.
     pub fn begin_with(&mut self, program: &Program, arguments: &[Value], bytes: usize, seed: u64) {
         self.stop();
-        self.meter.take_work();
-        self.meter.allow(bytes);
+        self.shared.meter.take_work();
+        self.shared.meter.allow(bytes);
         self.settings = library::Settings { random: seed, ..Default::default() };
         (self.is_over, self.is_stopped, self.steps) = (false, false, 0);
         let closure = program.closure();
@@ -192,14 +197,16 @@ impl Machine {
             return;
         }
         (self.is_over, self.paused, self.top) = (true, None, 0);
-        self.results = Vec::new();
+        self.results.clear();
+        self.results.shrink_to(1);
         self.parents.clear();
-        self.thread.reset(&self.idle);
+        self.shared.meter.mailbox.borrow_mut().clear();
+        self.thread.reset();
         self.settings = library::Settings::default();
         // Most programs make no cycle, so everything is free already.
-        if self.meter.used() != self.settled {
+        if self.shared.meter.used() != self.settled {
             self.collect();
-            self.settled = self.meter.used();
+            self.settled = self.shared.meter.used();
         }
     }
 
@@ -210,21 +217,17 @@ impl Machine {
             if self.steps >= steps {
                 return Ok(Progress::Paused);
             }
-            let result = match self.paused.take() {
-                Some(paused) => self.continue_native(host, paused),
-                None => self.execute(host),
-            };
-            if let Err(error) = result {
+            if let Err(error) = self.execute(host) {
                 self.recover(host, error)?;
             }
             self.thread.measure();
             // A paused call holds values that a collection does not see. It checks the memory limit itself.
-            if self.meter.is_due() && self.paused.is_none() && !self.collect() {
+            if self.shared.meter.is_due() && self.paused.is_none() && !self.collect() {
                 self.is_over = true;
                 return Err(Error::out_of_memory());
             }
-            let is_interrupted = self.meter.is_interrupted();
-            self.steps = self.steps.saturating_add(ROUND + self.meter.take_work());
+            let is_interrupted = self.shared.meter.is_interrupted();
+            self.steps = self.steps.saturating_add(1 + self.shared.meter.take_work());
             if is_interrupted && !self.is_over && host.wants_pause() {
                 return Ok(Progress::Paused);
             }
@@ -250,9 +253,10 @@ impl Machine {
     /// Frees what only refers to itself. Returns false if too much memory is still in use.
     fn collect(&mut self) -> bool {
         // Values above the registers are left from earlier calls.
-        let end = self.thread.frame.end().max(self.top);
+        let end = self.thread.frame().end().max(self.top);
         self.thread.stack.iter_mut().skip(end).for_each(|value| *value = Value::Nil);
-        let mut roots = vec![Value::Table(self.globals.clone()), Value::Table(self.strings.clone())];
+        let Shared { globals, strings, names, .. } = &self.shared;
+        let mut roots = Vec::from([globals, strings, names.all()].map(|table| Value::Table(table.clone())));
         self.thread.add_roots(&mut roots);
         for parent in &self.parents {
             parent.thread.add_roots(&mut roots);
@@ -260,90 +264,83 @@ impl Machine {
             roots.push(Value::Thread(Rc::clone(&parent.child)));
         }
         roots.extend(self.results.iter().chain(&self.kept).cloned());
-        self.meter.collect(roots)
+        self.shared.meter.collect(roots)
     }
 
     /// Executes some instructions.
     fn execute(&mut self, host: &mut dyn Host) -> Result<(), Error> {
-        for _ in 0..ROUND {
-            if self.meter.is_tired() {
-                break;
+        let (mut fuel, mut result) = (ROUND, Ok(()));
+        while result.is_ok() && !self.is_over && !self.shared.meter.is_tired() {
+            if let Some(paused) = self.paused.take() {
+                result = self.continue_native(host, paused);
+                continue;
             }
-            let frame = &mut self.thread.frame;
-            let op = frame.code[frame.pc];
-            frame.pc += 1;
-            match op {
-                Op::Move { to, from } => self.put(to, self.register(from).clone()),
-                Op::Constant { to, index } => self.put(to, self.constant(index).clone()),
-                Op::Nil { to, count } => (to..to + count).for_each(|to| self.put(to, Value::Nil)),
-                Op::Bool { to, value } => self.put(to, Value::Bool(value)),
-                Op::Capture { at } => self.capture(at),
-                Op::GetCaptured { to, cell } => self.get_captured(to, cell),
-                Op::SetCaptured { cell, x } => self.set_captured(cell, x),
-                Op::GetOuter { to, index } => self.get_outer(to, index),
-                Op::SetOuter { index, x } => self.set_outer(index, x),
-                Op::GetGlobal { to, index } => self.get_global(host, to, index)?,
-                Op::SetGlobal { x, index } => self.set_global(host, x, index)?,
-                Op::Get { to, x, y } => self.get(host, to, x, y)?,
-                Op::Set { x, y, z } => self.set(host, x, y, z)?,
-                Op::Method { to, x, y } => self.method(host, to, x, y)?,
-                Op::Add { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x + y, "__add")?,
-                Op::Subtract { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x - y, "__sub")?,
-                Op::Multiply { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x * y, "__mul")?,
-                Op::Divide { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x / y, "__div")?,
-                Op::Modulo { to, x, y } => self.arithmetic(host, to, (x, y), operators::modulo, "__mod")?,
-                Op::Power { to, x, y } => self.arithmetic(host, to, (x, y), libm::pow, "__pow")?,
-                Op::Negate { to, x } => self.arithmetic(host, to, (x, x), |x, _| -x, "__unm")?,
-                Op::Not { to, x } => self.put(to, Value::Bool(!self.operand(x).is_true())),
-                Op::Length { to, x } => self.length(to, x)?,
-                Op::Concat { to, from, count } => self.concat(host, to, from, count)?,
-                Op::Jump { to } => self.thread.frame.pc = to as usize,
-                Op::If { at, is, to } => self.jump_if(at, is, to),
-                Op::Equal { x, y, is } => self.equal(host, x, y, is)?,
-                Op::Less { x, y, is } => self.less(host, x, y, is)?,
-                Op::LessEqual { x, y, is } => self.less_equal(host, x, y, is)?,
-                Op::Call { at, arguments, results } => self.call_at(host, at, arguments, results)?,
-                Op::TailCall { at, arguments } => self.tail_call(host, at, arguments)?,
-                Op::Return { at, count } => {
-                    self.give_back(host, at, count)?;
-                    if self.is_over {
-                        return Ok(());
-                    }
-                }
-                Op::Varargs { to, count } => self.varargs(to, count),
-                Op::ForBegin { at, to } => self.for_begin(at, to)?,
-                Op::ForNext { at, to } => self.for_next(at, to),
-                Op::ForCall { at, results } => self.for_call(host, at, results)?,
-                Op::ForTest { at, to } => self.for_test(at, to),
-                Op::Table { to, list, entries } => self.new_table(to, list, entries),
-                Op::Extend { at, count, first } => self.extend(at, count, first),
-                Op::Function { to, index } => self.new_function(to, index),
-            }
+            result = match self.run_fast(&mut fuel) {
+                None => break,
+                Some(Op::Call { at, arguments, results }) => self.call_at(host, at, arguments, results),
+                Some(Op::Return { at, count }) => self.give_back(host, at, count),
+                Some(other) => self.step(host, other),
+            };
+        }
+        self.steps = self.steps.saturating_add((ROUND - fuel) as u64);
+        result
+    }
+
+    /// Executes an instruction that the [inner loop](fast) has left undone.
+    #[inline(never)]
+    fn step(&mut self, host: &mut dyn Host, op: Op) -> Result<(), Error> {
+        match op {
+            Op::Capture { at } => self.capture(at),
+            Op::GetGlobal { to, index } => self.get_global(host, to, index)?,
+            Op::SetGlobal { x, index } => self.set_global(host, x, index)?,
+            Op::Get { to, x, y } => self.get(host, to, x, y)?,
+            Op::Set { x, y, z } => self.set(host, x, y, z)?,
+            Op::Method { to, x, y } => self.method(host, to, x, y)?,
+            Op::Add { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x + y, Event::Add)?,
+            Op::Subtract { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x - y, Event::Sub)?,
+            Op::Multiply { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x * y, Event::Mul)?,
+            Op::Divide { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x / y, Event::Div)?,
+            Op::Modulo { to, x, y } => self.arithmetic(host, to, (x, y), operators::modulo, Event::Mod)?,
+            Op::Power { to, x, y } => self.arithmetic(host, to, (x, y), operators::power, Event::Pow)?,
+            Op::Negate { to, x } => self.arithmetic(host, to, (x, x), |x, _| -x, Event::Unm)?,
+            Op::Length { x, .. } => return Err(self.wrong_operand("get length of", 0, self.operand(x))),
+            Op::Concat { to, from, count } => self.concat(host, to, from, count)?,
+            Op::Equal { x, y, is } => self.equal(host, x, y, is)?,
+            Op::Less { x, y, is } => self.compare(host, x, y, Event::Lt, is)?,
+            Op::LessEqual { x, y, is } => self.compare(host, x, y, Event::Le, is)?,
+            Op::TailCall { at, arguments } => self.tail_call(host, at, arguments)?,
+            Op::Varargs { to, count } => self.varargs(to, count),
+            Op::ForBegin { at, to } => self.for_begin(at, to)?,
+            Op::ForCall { at, results } => self.for_call(host, at, results)?,
+            Op::Table { to, list, entries } => self.new_table(to, list, entries),
+            Op::Extend { at, count, first } => self.extend(at, count, first),
+            Op::Function { to, index } => self.new_function(to, index),
+            other => debug_assert!(false, "the inner loop executes {other:?}"),
         }
         Ok(())
     }
 
     #[inline]
-    fn jump_if(&mut self, at: u8, is: bool, to: u32) {
-        if self.register(at).is_true() == is {
-            self.thread.frame.pc = to as usize;
-        }
+    fn register(&self, at: u8) -> &Value {
+        &self.thread.stack[self.thread.frame().base + usize::from(at)]
     }
 
+    /// Takes the value of a register that is not read again.
     #[inline]
-    fn register(&self, at: u8) -> &Value {
-        &self.thread.stack[self.thread.frame.base + usize::from(at)]
+    fn take(&mut self, at: u8) -> Value {
+        let at = self.thread.frame().base + usize::from(at);
+        self.thread.stack[at].take()
     }
 
     #[inline]
     fn put(&mut self, to: u8, value: Value) {
-        let at = self.thread.frame.base + usize::from(to);
-        self.thread.stack[at] = value;
+        let at = self.thread.frame().base + usize::from(to);
+        self.thread.stack[at].set(value);
     }
 
     #[inline]
     fn constant(&self, index: u32) -> &Value {
-        &self.thread.frame.closure.proto.constants[index as usize]
+        &self.thread.frame().closure.proto.constants[index as usize]
     }
 
     /// Returns the value of a register or constant.
@@ -357,13 +354,6 @@ impl Drop for Machine {
     /// Frees the global variables too, which refer to themselves.
     fn drop(&mut self) {
         self.stop();
-        self.meter.collect(Vec::new());
-    }
-}
-
-impl Frame {
-    /// Skips the next instruction.
-    fn skip(&mut self) {
-        self.pc += 1;
+        self.shared.meter.collect(Vec::new());
     }
 }

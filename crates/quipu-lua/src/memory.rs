@@ -4,6 +4,7 @@
 //! each other in a cycle are not: a collection marks what the machine can reach, and empties all others.
 
 use std::cell::{Cell, RefCell};
+use std::hash::{BuildHasher, Hasher};
 use std::rc::{Rc, Weak};
 
 use foldhash::fast::FixedState;
@@ -21,7 +22,7 @@ const FEWEST: usize = 1 << 10;
 const BYTES_PER_STEP: usize = 16;
 
 /// The same for a plain copy within the processor's cache, and the size up to which a copy counts as such.
-pub(crate) const COPIED_PER_STEP: usize = 256;
+const COPIED_PER_STEP: usize = 256;
 const MAX_CACHED: usize = 1 << 20;
 
 /// Steps for long operations after which others get a look at the time.
@@ -29,6 +30,13 @@ const TIRING: u64 = 1 << 16;
 
 /// Most steps of a library call that cannot pause. They take some tenths of a second.
 const MAX_CALL_STEPS: u64 = 1 << 25;
+
+/// Most destructors that run inside each other.
+const MAX_DROP_DEPTH: u32 = 16;
+
+/// Capacity of the buffer that is kept for the next text, at first and at most.
+const MIN_BUFFER: usize = 256;
+const MAX_BUFFER: usize = 4096;
 
 /// Measures the memory of one machine, and the time that its large operations take.
 #[derive(Default)]
@@ -43,9 +51,13 @@ pub(crate) struct Meter {
     tables: RefCell<Listed<TableBody>>,
     variables: RefCell<Listed<Variable>>,
     coroutines: RefCell<Listed<Coroutine>>,
-    /// Values that are being dropped one after the other. Nested ones would need a deep stack.
+    /// Deeply nested values, which are dropped after the outermost one.
     dropped: RefCell<Vec<Value>>,
-    is_dropping: Cell<bool>,
+    drop_depth: Cell<u32>,
+    /// An empty buffer, so that building a short text allocates only the text.
+    buffer: Cell<Vec<u8>>,
+    /// The function that a [task](crate::task) calls with its arguments, or the result of that call.
+    pub(crate) mailbox: RefCell<Vec<Value>>,
     /// The number of the latest collection.
     round: Cell<u32>,
     /// The secret of all hashes. Others could otherwise choose keys that are slow.
@@ -60,7 +72,13 @@ pub(crate) struct Charge {
 
 impl Charge {
     pub(crate) fn new(bytes: usize, meter: &Rc<Meter>) -> Self {
-        meter.grow(bytes);
+        meter.spend(bytes);
+        Self::without_work(bytes, meter)
+    }
+
+    /// Counts bytes whose time was counted when they were written.
+    pub(crate) fn without_work(bytes: usize, meter: &Rc<Meter>) -> Self {
+        meter.occupy(bytes);
         Self { bytes, meter: Rc::clone(meter) }
     }
 
@@ -102,6 +120,8 @@ impl<T> Default for Listed<T> {
 
 impl<T> Listed<T> {
     fn push(&mut self, object: &Rc<T>) {
+        // Most objects die young, and a weak reference keeps their allocation.
+        while self.all.pop_if(|last| last.strong_count() == 0).is_some() {}
         if self.all.len() >= self.most {
             self.prune();
         }
@@ -142,15 +162,38 @@ impl Meter {
         self.limit.get()
     }
 
+    /// Counts new bytes, and the time for writing them.
     pub(crate) fn grow(&self, bytes: usize) {
-        self.used.set(self.used.get() + bytes);
+        self.occupy(bytes);
         self.spend(bytes);
     }
 
-    /// Does the same for memory that a plain copy has filled.
-    pub(crate) fn grow_by_copy(&self, bytes: usize) {
+    /// Counts new bytes.
+    pub(crate) fn occupy(&self, bytes: usize) {
         self.used.set(self.used.get() + bytes);
-        self.spend_on_copy(bytes);
+    }
+
+    /// Returns an empty buffer for the bytes of a text.
+    pub(crate) fn buffer(&self) -> Vec<u8> {
+        let mut buffer = self.buffer.take();
+        buffer.reserve(MIN_BUFFER);
+        buffer
+    }
+
+    /// Keeps a buffer for the next text.
+    pub(crate) fn recycle(&self, mut buffer: Vec<u8>) {
+        if (MIN_BUFFER..=MAX_BUFFER).contains(&buffer.capacity()) {
+            buffer.clear();
+            self.buffer.set(buffer);
+        }
+    }
+
+    /// Returns the hash of a text, which is never 0.
+    pub(crate) fn hash_text(&self, text: &[u8]) -> u32 {
+        self.spend(text.len());
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(text);
+        (hasher.finish() as u32).max(1)
     }
 
     /// Counts the time for a plain copy of bytes.
@@ -257,20 +300,24 @@ impl Meter {
         self.used.get() <= self.limit.get()
     }
 
-    /// Drops values without recursion.
-    pub(crate) fn bury(&self, values: impl Iterator<Item = Value>) {
-        self.dropped.borrow_mut().extend(values.filter(Value::is_nested));
-        if self.is_dropping.replace(true) {
-            return;
+    /// Drops a value that another one has held, without a deep recursion.
+    #[inline]
+    pub(crate) fn release(&self, value: Value) {
+        if value.is_nested() { self.release_nested(value) } else { value.discard() }
+    }
+
+    fn release_nested(&self, value: Value) {
+        let depth = self.drop_depth.get();
+        if depth >= MAX_DROP_DEPTH {
+            return self.dropped.borrow_mut().push(value);
         }
-        loop {
-            let next = self.dropped.borrow_mut().pop();
-            if next.is_none() {
-                break;
-            }
+        self.drop_depth.set(depth + 1);
+        drop(value);
+        if depth == 0 && !self.dropped.borrow().is_empty() {
+            std::iter::from_fn(|| self.dropped.borrow_mut().pop()).for_each(drop);
+            self.dropped.borrow_mut().shrink_to(FEWEST);
         }
-        self.dropped.borrow_mut().shrink_to(FEWEST);
-        self.is_dropping.set(false);
+        self.drop_depth.set(depth);
     }
 }
 
@@ -293,22 +340,17 @@ impl Variable {
 impl Drop for Variable {
     fn drop(&mut self) {
         self.meter.shrink(size_of::<Self>());
-        self.meter.bury(std::iter::once(self.value.take()));
+        self.meter.release(self.value.take());
     }
 }
 
 impl Value {
-    /// Returns true if the value can hold others.
-    fn is_nested(&self) -> bool {
-        matches!(self, Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Variable(_))
-    }
-
     /// Marks what the value holds, and adds to `open` what is to be marked next.
     fn mark(&self, round: u32, open: &mut Vec<Self>) {
         match self {
             Self::Table(table) => table.mark(round, open),
-            Self::Function(closure) => {
-                closure.captures.iter().for_each(|variable| variable.mark(round, open));
+            Self::Function(closure) if closure.round.replace(round) != round => {
+                open.extend(closure.captures.iter().filter(|value| value.is_nested()).cloned());
             }
             Self::Variable(variable) => variable.mark(round, open),
             Self::Thread(thread) => thread.mark(round, open),

@@ -8,7 +8,8 @@ use crate::memory::Meter;
 use crate::number::{steps_to_show, to_integer};
 use crate::table::Table;
 use crate::task::Task;
-use crate::value::{Text, Value};
+use crate::text::Text;
+use crate::value::Value;
 
 /// Most results of a function of Rust, as in Lua.
 pub(crate) const MAX_RESULTS: usize = 8000;
@@ -26,6 +27,9 @@ pub type Run = fn(&mut Call<'_>) -> Result<(), Error>;
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     Plain(Run),
+    /// The iterators of `pairs` and `ipairs`, which loops step without a call.
+    Next(Run),
+    NextIndex(Run),
     /// The host implements the function under this number.
     Host(u8),
     /// Functions that call others.
@@ -104,46 +108,58 @@ impl Call<'_> {
     }
 
     /// Returns an argument, counted from 0, or `nil`.
+    #[inline]
     pub fn get(&self, index: usize) -> &Value {
         if index < self.count { &self.machine.thread.stack[self.first + index] } else { &Value::Nil }
     }
 
     /// Returns an argument that must be a text or a number.
     pub fn bytes(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
-        self.machine.meter.count(steps_to_show(self.get(index)));
+        self.machine.shared.meter.count(steps_to_show(self.get(index)));
         self.get(index).to_bytes().ok_or_else(|| self.wrong_type(index, "string"))
     }
 
     /// Returns an argument that must be a text or a number, as a text.
+    #[inline]
     pub fn text(&self, index: usize) -> Result<Text, Error> {
         match self.get(index) {
             Value::Text(text) => Ok(text.clone()),
-            _ => Ok(Text::new(&self.bytes(index)?, &self.machine.meter)),
+            _ => Ok(Text::new(&self.bytes(index)?, &self.machine.shared.meter)),
         }
     }
 
     /// Returns an argument that must be a number.
+    #[inline]
     pub fn number(&self, index: usize) -> Result<f64, Error> {
+        self.get(index).number().map_or_else(|| self.converted(index), Ok)
+    }
+
+    #[cold]
+    fn converted(&self, index: usize) -> Result<f64, Error> {
         self.check_time()?;
         self.get(index).to_number().ok_or_else(|| self.wrong_type(index, "number"))
     }
 
     /// Returns an argument that must be a number, without its fraction.
+    #[inline]
     pub fn integer(&self, index: usize) -> Result<i64, Error> {
         self.number(index).map(to_integer)
     }
 
     /// Returns an argument that is an integer or missing.
+    #[inline(always)]
     pub fn integer_or(&self, index: usize, default: i64) -> Result<i64, Error> {
         if self.get(index).is_nil() { Ok(default) } else { self.integer(index) }
     }
 
     /// Returns an argument that must be a table.
+    #[inline]
     pub fn table(&self, index: usize) -> Result<Table, Error> {
         self.get(index).table().cloned().ok_or_else(|| self.wrong_type(index, "table"))
     }
 
     /// Adds a result.
+    #[inline(always)]
     pub fn give(&mut self, value: impl Into<Value>) {
         self.machine.thread.write(self.first + self.count + self.results, value.into());
         self.results += 1;
@@ -152,15 +168,25 @@ impl Call<'_> {
     /// Adds a text as a result, unless it needs too much memory.
     pub fn give_text(&mut self, bytes: Vec<u8>) -> Result<(), Error> {
         self.reserve(bytes.len())?;
-        let text = Text::from_vec(bytes, &self.machine.meter);
+        let text = Text::from_vec(bytes, &self.machine.shared.meter);
         self.give(Value::Text(text));
+        Ok(())
+    }
+
+    /// Adds a copy of some bytes as a result, unless it needs too much memory.
+    pub(crate) fn give_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.reserve(bytes.len())?;
+        self.give(match bytes {
+            [byte] => self.machine.shared.names.letter(*byte),
+            _ => Text::new(bytes, &self.machine.shared.meter).into(),
+        });
         Ok(())
     }
 
     /// Fails if the call has worked too long. Calls that cannot pause check this in their loops.
     #[inline]
     pub(crate) fn check_time(&self) -> Result<(), Error> {
-        if self.machine.meter.is_exhausted() {
+        if self.machine.shared.meter.is_exhausted() {
             Err(Error::end("a library call takes too long"))
         } else {
             Ok(())
@@ -169,22 +195,22 @@ impl Call<'_> {
 
     /// Makes the machine ask [`Host::wants_pause`](crate::Host::wants_pause) after this call.
     pub fn interrupt(&self) {
-        self.machine.meter.interrupt();
+        self.machine.shared.meter.interrupt();
     }
 
     /// Fails if this many more bytes are not allowed.
     pub fn reserve(&self, bytes: usize) -> Result<(), Error> {
-        if self.machine.meter.has_room(bytes) { Ok(()) } else { Err(Error::out_of_memory()) }
+        if self.machine.shared.meter.has_room(bytes) { Ok(()) } else { Err(Error::out_of_memory()) }
     }
 
     /// Counts the time for reading or writing bytes, or for other work that takes as long.
     pub fn spend(&self, bytes: usize) {
-        self.machine.meter.spend(bytes);
+        self.machine.shared.meter.spend(bytes);
     }
 
     /// Returns a maker of texts and tables.
     pub fn maker(&self) -> Maker {
-        Maker(Rc::clone(&self.machine.meter))
+        Maker(Rc::clone(&self.machine.shared.meter))
     }
 
     /// Returns an error with the position of the call.
@@ -209,6 +235,7 @@ impl Call<'_> {
         })
     }
 
+    #[cold]
     fn wrong_type(&self, index: usize, wanted: &str) -> Error {
         let found = if index < self.count { self.get(index).type_name() } else { "no value" };
         self.bad_argument(index, &format!("{wanted} expected, got {found}"))

@@ -2,14 +2,31 @@
 
 use crate::value::Value;
 
+/// The most digits with which Lua shows a number.
+pub(crate) const DIGITS: usize = 14;
+
 /// The steps for writing the digits of an integer, and of any other number.
 const INTEGER_STEPS: usize = 4;
 pub(crate) const FRACTION_STEPS: usize = 64;
 
+/// 1.5 * 2^52. The sum of this and a number below 2^51 is rounded to an integer, and has that number in its lowest bits.
+pub(crate) const ROUNDER: f64 = 6_755_399_441_055_744.0;
+
+/// Rounds down. `f64::floor` is a call into a library unless the program is built for newer processors.
+#[inline]
+pub(crate) fn floor(number: f64) -> f64 {
+    if number.abs() < ROUNDER / 4.0 {
+        let nearest = number + ROUNDER - ROUNDER;
+        (if nearest > number { nearest - 1.0 } else { nearest }).copysign(number)
+    } else {
+        number.floor()
+    }
+}
+
 /// Returns the steps for turning a value into a text, beside those for copying it.
 pub(crate) fn steps_to_show(value: &Value) -> usize {
     match value {
-        Value::Number(number) if is_short_integer(*number) => INTEGER_STEPS,
+        Value::Number(number) if is_short_integer(number.get()) => INTEGER_STEPS,
         Value::Number(_) => FRACTION_STEPS,
         _ => 1,
     }
@@ -25,6 +42,10 @@ fn is_short_integer(number: f64) -> bool {
 
 /// Parses a number as `strtod` does. Spaces around it are ignored.
 pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
+    // Most texts are short integers, such as the arguments of a script. These are exact.
+    if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
+        return Some(text.iter().fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0')) as f64);
+    }
     let text = text.trim_ascii();
     let (sign, digits) = match text {
         [b'-', rest @ ..] => (-1.0, rest),
@@ -97,7 +118,29 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
 
 /// Writes a number with up to 14 digits, as Lua shows it.
 pub(crate) fn show(number: f64) -> String {
-    general(number, 14, false)
+    general(number, DIGITS, false)
+}
+
+/// Appends a number as `%g` writes it with this many digits. Integers need no allocation.
+pub fn write_number(number: f64, digits: usize, out: &mut Vec<u8>) {
+    if digits >= DIGITS && is_short_integer(number) {
+        out.extend((number < 0.0).then_some(b'-'));
+        write_digits((number as i64).unsigned_abs(), out);
+    } else {
+        out.extend_from_slice(general(number, digits, false).as_bytes());
+    }
+}
+
+/// Appends the decimal digits of an integer.
+pub(crate) fn write_digits(mut integer: u64, out: &mut Vec<u8>) {
+    let begin = out.len();
+    loop {
+        out.push(b'0' + (integer % 10) as u8);
+        integer /= 10;
+        if integer == 0 {
+            return out[begin..].reverse();
+        }
+    }
 }
 
 /// Writes a number as `%g` does, with this many digits.
@@ -105,24 +148,33 @@ pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     if let Some(name) = not_finite(number) {
         return name.to_owned();
     }
-    if digits >= 14 && !keeps_zeros && is_short_integer(number) {
+    if digits >= DIGITS && !keeps_zeros && is_short_integer(number) {
         return (number as i64).to_string();
     }
     let digits = digits.max(1);
     let text = format!("{number:.*e}", digits - 1);
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    let trim = |text: &str| {
-        if keeps_zeros || !text.contains('.') {
-            text.to_owned()
-        } else {
-            text.trim_end_matches('0').trim_end_matches('.').to_owned()
-        }
-    };
-    if exponent < -4 || exponent >= digits as i32 {
-        return trim(mantissa) + &exponent_of(exponent);
+    let is_scientific = exponent < -4 || exponent >= digits as i32;
+    let mut result = if is_scientific { mantissa.to_owned() } else { move_point(mantissa, exponent) };
+    if !keeps_zeros && result.contains('.') {
+        result.truncate(result.trim_end_matches('0').trim_end_matches('.').len());
     }
-    trim(&format!("{number:.*}", (digits as i32 - 1 - exponent) as usize))
+    if is_scientific { result + &exponent_of(exponent) } else { result }
+}
+
+/// Writes a mantissa times a power of ten without an exponent. The mantissa has enough digits for that.
+fn move_point(mantissa: &str, exponent: i32) -> String {
+    let mut result = String::with_capacity(mantissa.len() + 5);
+    result.extend(mantissa.starts_with('-').then_some('-'));
+    if exponent < 0 {
+        result.push_str(&"0.000"[..(1 - exponent) as usize]);
+    }
+    for (place, digit) in (-exponent..).zip(mantissa.chars().filter(char::is_ascii_digit)) {
+        result.extend((place == 1 && exponent >= 0).then_some('.'));
+        result.push(digit);
+    }
+    result
 }
 
 /// Writes a number as `%e` does, with this many digits after the point.

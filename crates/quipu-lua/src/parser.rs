@@ -2,7 +2,6 @@
 
 mod expressions;
 
-use std::cell::Cell;
 use std::rc::Rc;
 
 use crate::ast::{Block, Expr, Function, Local, Source, Statement};
@@ -197,6 +196,21 @@ impl Parser<'_> {
         Some(Source::Outer((captures.len() - 1).min(usize::from(u8::MAX)) as u8))
     }
 
+    /// Marks the local variable that an assignment changes, in whichever function it is declared.
+    fn note_assignment(&self, target: &Expr) {
+        let mut source = match target {
+            Expr::Local(local) => &Source::Local(Rc::clone(local)),
+            Expr::Outer(index, _) => &Source::Outer(*index),
+            _ => return,
+        };
+        for scope in self.scopes.iter().rev() {
+            match source {
+                Source::Local(local) => return local.is_assigned.set(true),
+                Source::Outer(index) => source = &scope.captures[usize::from(*index)].1,
+            }
+        }
+    }
+
     /// Parses a block. Its variables are not visible after it.
     fn block(&mut self) -> Result<Block, Problem> {
         let visible = self.scope().locals.len();
@@ -347,6 +361,7 @@ impl Parser<'_> {
             let key = Expr::Text(self.name()?.as_bytes().into());
             target = Expr::Index(Box::new((target, key)), line);
         }
+        self.note_assignment(&target);
         let function = self.function(has_self, line)?;
         Ok(Statement::Assign(vec![target], vec![Expr::Function(Box::new(function))]))
     }
@@ -357,7 +372,10 @@ impl Parser<'_> {
             let local = Local::new(&self.name()?);
             // The function sees itself.
             self.declare(&local)?;
-            return Ok(Statement::LocalFunction(local, Box::new(self.function(false, line)?)));
+            let function = self.function(false, line)?;
+            // A recursive function captures the variable before it has its value.
+            local.is_assigned.set(local.is_assigned.get() || local.is_captured.get());
+            return Ok(Statement::LocalFunction(local, Box::new(function)));
         }
         let mut locals = vec![Local::new(&self.name()?)];
         while self.accept(",")? {
@@ -386,13 +404,8 @@ impl Parser<'_> {
         if targets.iter().any(|target| matches!(target, Expr::Call(_) | Expr::Single(_))) {
             return Err(self.lexer.problem("syntax error"));
         }
+        targets.iter().for_each(|target| self.note_assignment(target));
         self.expect("=")?;
         Ok(Statement::Assign(targets, self.expressions()?))
-    }
-}
-
-impl Local {
-    fn new(name: &Rc<str>) -> Rc<Self> {
-        Rc::new(Self { name: Rc::clone(name), is_captured: Cell::new(false), register: Cell::new(0) })
     }
 }

@@ -2,19 +2,30 @@
 //!
 //! A call whose work is not bounded by one pass over its arguments is a future. It counts its steps with [`Maker::work`],
 //! which suspends it when the machine must look at the time. The machine polls it again in place of the next instruction.
+//! A task can also wait for a function of the program, with [`Maker::call`].
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
+use smallvec::SmallVec;
+
 use crate::machine::Error;
+use crate::memory::Charge;
 use crate::native::{Call, Maker};
-use crate::value::{Text, Value};
+use crate::text::Text;
+use crate::value::Value;
+
+/// The approximate size of a task.
+const TASK_BYTES: usize = 1024;
 
 /// A library call that has begun.
 pub(crate) type Task = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// The results of a task.
-pub(crate) type Outcome = Result<Vec<Value>, Problem>;
+pub(crate) type Outcome = Result<Values, Problem>;
+
+/// Several values, without an allocation if they are few.
+pub(crate) type Values = SmallVec<[Value; 4]>;
 
 /// The reason for which a task failed.
 pub(crate) enum Problem {
@@ -50,12 +61,25 @@ impl Maker {
         Pause(self.0.is_tired())
     }
 
+    /// Calls a function, and returns its first result. Meanwhile the `held` bytes of the task count as used.
+    ///
+    /// A collection can run during the call. The tables that the task holds must be arguments of its own call.
+    pub(crate) async fn call(&self, function: &Value, arguments: &mut [Value], held: usize) -> Value {
+        self.0.mailbox.borrow_mut().push(function.clone());
+        self.0.mailbox.borrow_mut().extend(arguments.iter_mut().map(Value::take));
+        let _held = Charge::without_work(TASK_BYTES + held, &self.0);
+        Pause(true).await;
+        self.0.mailbox.borrow_mut().pop().unwrap_or_default()
+    }
+
     /// Fails if this many more bytes are not allowed.
+    #[inline]
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), Problem> {
         if self.has_room(bytes) { Ok(()) } else { Err(Problem::Memory) }
     }
 
     /// Adds bytes to a buffer, unless it would need too much memory.
+    #[inline]
     pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Problem> {
         self.reserve(buffer.len() + bytes.len())?;
         self.0.spend(bytes.len());
@@ -73,17 +97,28 @@ impl Maker {
 impl Call<'_> {
     /// Runs a task, whose results are those of the call.
     pub(crate) fn start(&mut self, task: impl Future<Output = Outcome> + 'static) -> Result<(), Error> {
-        self.poll(Box::pin(task))
-    }
-
-    /// Runs a task until it ends or pauses.
-    pub(crate) fn poll(&mut self, mut task: Task) -> Result<(), Error> {
-        match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Pending => self.paused = Some(task),
-            Poll::Ready(Ok(values)) => values.into_iter().for_each(|value| self.give(value)),
-            Poll::Ready(Err(Problem::Raised(text))) => return Err(self.error(&text)),
-            Poll::Ready(Err(Problem::Memory)) => return Err(Error::out_of_memory()),
+        let mut task: Task = Box::pin(task);
+        if !self.poll(&mut task)? {
+            self.paused = Some(task);
         }
         Ok(())
+    }
+
+    /// Runs a task until it ends or pauses. Returns true if it has ended, and has given its results.
+    pub(crate) fn poll(&mut self, task: &mut Task) -> Result<bool, Error> {
+        match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Pending => return Ok(false),
+            Poll::Ready(Ok(ref mut values)) => values.iter_mut().for_each(|value| self.give(value.take())),
+            Poll::Ready(Err(problem)) => return Err(self.failure(problem)),
+        }
+        Ok(true)
+    }
+
+    /// Returns the error for a problem.
+    pub(crate) fn failure(&self, problem: Problem) -> Error {
+        match problem {
+            Problem::Raised(text) => self.error(&text),
+            Problem::Memory => Error::out_of_memory(),
+        }
     }
 }

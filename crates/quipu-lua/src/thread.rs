@@ -2,18 +2,29 @@
 
 use std::rc::Rc;
 
-use crate::code::Op;
 use crate::memory::{Charge, Meter};
+use crate::task::Task;
 use crate::value::{Closure, Value};
+
+/// Most calls inside each other, as in Lua.
+pub(crate) const CALLS: usize = 20_000;
+
+/// Most values on a stack.
+pub(crate) const STACK: usize = 1 << 20;
 
 /// Most values and calls for which an idle thread keeps room.
 const KEPT: usize = 256;
 
-/// A stack of values and calls. The innermost call is apart, because nearly every instruction uses it.
+/// The number of wanted results of a call whose results are not stored.
+pub(crate) const OTHER_USE: usize = usize::MAX;
+
+/// A stack of values and calls.
 pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
-    pub(crate) frame: Frame,
-    pub(crate) callers: Vec<Frame>,
+    /// The calls, innermost last. The first is that of a function without instructions, and never ends.
+    pub(crate) frames: Vec<Frame>,
+    /// The use of the results of each call that does not store them. It is apart so that the other calls stay cheap.
+    uses: Vec<Then>,
     /// The place for the next values, if the thread has yielded.
     pub(crate) waiting: Option<(usize, Then)>,
     size: Charge,
@@ -22,15 +33,15 @@ pub(crate) struct Thread {
 /// A call of a function of Lua.
 pub(crate) struct Frame {
     pub(crate) closure: Rc<Closure>,
-    pub(crate) code: Rc<[Op]>,
     /// The next instruction.
     pub(crate) pc: usize,
     /// The position of the first register.
     pub(crate) base: usize,
-    /// Arguments beyond the parameters.
-    pub(crate) rest: Vec<Value>,
-    pub(crate) rest_size: Option<Charge>,
-    pub(crate) then: Then,
+    /// The number of arguments beyond the parameters. They lie just before the first register.
+    pub(crate) rest: usize,
+    /// The position and the number of the results, as in [`Then::Store`]. The number is [`OTHER_USE`] if they are not stored.
+    pub(crate) to: usize,
+    pub(crate) wanted: usize,
 }
 
 /// The use of a call's results.
@@ -51,19 +62,29 @@ pub(crate) enum Then {
         count: u8,
     },
     Ignore,
-    /// `pcall` or `xpcall` at a position adds `true`, or `false` and the error.
-    Protected {
-        at: usize,
-        handler: Value,
-        then: Box<Self>,
-    },
+    /// `pcall` or `xpcall` adds `true`, or `false` and the error.
+    Protected(Box<Protection>),
     /// The first result is what the handler of `xpcall` makes of an error.
-    Handled {
-        at: usize,
-        then: Box<Self>,
-    },
+    Handled(Box<Protection>),
+    /// The first result goes to the library call that has asked for it.
+    Task(Box<Paused>),
     /// The thread ends.
     End,
+}
+
+/// A library call that has paused, with the position of its function, the number of arguments and the use of its results.
+pub(crate) struct Paused {
+    pub(crate) task: Task,
+    pub(crate) at: usize,
+    pub(crate) count: usize,
+    pub(crate) then: Then,
+}
+
+/// A call of `pcall` or `xpcall`: its position, the handler or `nil`, and the use of its results.
+pub(crate) struct Protection {
+    pub(crate) at: usize,
+    pub(crate) handler: Value,
+    pub(crate) then: Then,
 }
 
 impl Thread {
@@ -71,18 +92,26 @@ impl Thread {
     pub(crate) fn new(idle: &Rc<Closure>, meter: &Rc<Meter>) -> Self {
         Self {
             stack: Vec::new(),
-            frame: Frame::new(Rc::clone(idle), 0, Then::End),
-            callers: Vec::new(),
+            frames: vec![Frame {
+                closure: Rc::clone(idle),
+                pc: 0,
+                base: 0,
+                rest: 0,
+                to: 0,
+                wanted: OTHER_USE,
+            }],
+            uses: Vec::new(),
             waiting: None,
             size: Charge::new(0, meter),
         }
     }
 
     /// Drops all calls and values.
-    pub(crate) fn reset(&mut self, idle: &Rc<Closure>) {
-        self.callers.clear();
-        self.callers.shrink_to(KEPT);
-        self.frame = Frame::new(Rc::clone(idle), 0, Then::End);
+    pub(crate) fn reset(&mut self) {
+        self.frames.truncate(1);
+        self.frames.shrink_to(KEPT);
+        self.uses.clear();
+        self.uses.shrink_to(KEPT);
         self.stack.clear();
         self.stack.shrink_to(KEPT);
         self.waiting = None;
@@ -93,41 +122,131 @@ impl Thread {
     #[inline]
     pub(crate) fn measure(&mut self) {
         let values = self.stack.capacity() * size_of::<Value>();
-        self.size.set(values + self.callers.capacity() * size_of::<Frame>());
+        self.size.set(
+            values + self.uses.capacity() * size_of::<Then>() + self.frames.capacity() * size_of::<Frame>(),
+        );
     }
 
     /// Adds everything that the thread refers to.
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
         roots.extend(self.stack.iter().cloned());
-        for frame in self.callers.iter().chain([&self.frame]) {
+        for frame in &self.frames {
             roots.push(Value::Function(Rc::clone(&frame.closure)));
-            roots.extend(frame.rest.iter().cloned());
-            frame.then.add_roots(roots);
         }
-        if let Some((_, then)) = &self.waiting {
+        for then in self.uses.iter().chain(self.waiting.iter().map(|(_, then)| then)) {
             then.add_roots(roots);
         }
     }
 
-    /// Ends the innermost call, and returns it.
-    pub(crate) fn leave(&mut self) -> Option<Frame> {
-        let caller = self.callers.pop()?;
-        Some(std::mem::replace(&mut self.frame, caller))
+    /// Returns the innermost call.
+    #[inline]
+    pub(crate) fn frame(&self) -> &Frame {
+        self.frames.last().expect("the first call never ends")
+    }
+
+    /// Returns the innermost call and the stack, to change them.
+    #[inline]
+    pub(crate) fn frame_and_stack(&mut self) -> (&mut Frame, &mut [Value]) {
+        (self.frames.last_mut().expect("the first call never ends"), &mut self.stack)
+    }
+
+    /// Sets the next instruction.
+    pub(crate) fn jump(&mut self, to: usize) {
+        self.frame_and_stack().0.pc = to;
+    }
+
+    /// Begins the call of the value at a position, if it is a function of Lua with this many parameters and the stack is long
+    /// enough. Returns false otherwise.
+    #[inline(always)]
+    pub(crate) fn try_call(&mut self, at: usize, arguments: u8, results: u8) -> bool {
+        let room = self.stack.len().min(STACK);
+        if let Some(slot) = self.stack.get_mut(at)
+            && let Value::Function(closure) = slot
+            && closure.proto.parameters == arguments
+            && at + usize::from(closure.proto.registers) < room
+            && self.frames.len() <= CALLS
+            && let Some(closure) = slot.take_function()
+        {
+            self.push(closure, at + 1, 0, Then::Store { to: at, count: results });
+            return true;
+        }
+        false
+    }
+
+    /// Begins a call.
+    #[inline(always)]
+    pub(crate) fn push(&mut self, closure: Rc<Closure>, base: usize, rest: usize, then: Then) {
+        let (to, wanted) = if let Then::Store { to, count } = then {
+            // There is nothing to drop, but the compiler would call the destructor.
+            std::mem::forget(then);
+            (to, count.into())
+        } else {
+            self.uses.push(then);
+            (0, OTHER_USE)
+        };
+        // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the processor.
+        if self.frames.len() < self.frames.capacity() {
+            self.frames.push(Frame { closure, pc: 0, base, rest, to, wanted });
+        } else {
+            std::hint::cold_path();
+            self.frames.push(Frame { closure, pc: 0, base, rest, to, wanted });
+        }
+    }
+
+    /// Ends the innermost call, which stores its results.
+    #[inline(always)]
+    pub(crate) fn pop(&mut self) {
+        if let Some(Frame { closure, .. }) = self.frames.pop() {
+            drop(closure);
+        }
+    }
+
+    /// Ends the innermost call, and returns the use of its results.
+    pub(crate) fn leave(&mut self) -> Option<Then> {
+        let Frame { to, wanted, .. } = *self.frame();
+        let then =
+            if wanted == OTHER_USE { self.uses.pop()? } else { Then::Store { to, count: wanted as u8 } };
+        self.pop();
+        Some(then)
+    }
+
+    /// Makes the stack longer.
+    #[cold]
+    pub(crate) fn grow(&mut self, length: usize) {
+        self.stack.resize_with(length, Value::default);
+        self.measure();
+    }
+
+    /// Moves a value to another position.
+    #[inline(always)]
+    pub(crate) fn shift(&mut self, from: usize, to: usize) {
+        let value = self.stack[from].take();
+        self.write(to, value);
+    }
+
+    /// Moves values to a position of another thread.
+    pub(crate) fn send(&mut self, from: usize, count: usize, other: &mut Self, to: usize) {
+        (0..count).for_each(|index| other.write(to + index, self.stack[from + index].take()));
     }
 
     /// Writes a value at a position, which can be beyond the end.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn write(&mut self, at: usize, value: Value) {
-        if at >= self.stack.len() {
-            self.stack.resize(at + 1, Value::Nil);
+        match self.stack.get_mut(at) {
+            Some(slot) => slot.set(value),
+            None => self.write_beyond(at, value),
         }
-        self.stack[at] = value;
+    }
+
+    #[cold]
+    fn write_beyond(&mut self, at: usize, value: Value) {
+        self.grow(at);
+        self.stack.push(value);
     }
 
     /// Returns the source and the line of the innermost function that is not one of this crate.
     pub(crate) fn place(&self, level: usize) -> Option<(&Rc<str>, u32)> {
-        let frames = std::iter::once(&self.frame).chain(self.callers.iter().rev());
-        let mut visible = frames.filter(|frame| !frame.closure.proto.source.is_empty());
+        let mut visible = self.frames.iter().rev().filter(|frame| !frame.closure.proto.source.is_empty());
         let frame = visible.nth(level)?;
         let proto = &frame.closure.proto;
         Some((&proto.source, proto.lines.get(frame.pc.saturating_sub(1)).copied().unwrap_or(0)))
@@ -135,9 +254,10 @@ impl Thread {
 }
 
 impl Frame {
-    pub(crate) fn new(closure: Rc<Closure>, base: usize, then: Then) -> Self {
-        let code = Rc::clone(&closure.proto.code);
-        Self { closure, code, pc: 0, base, rest: Vec::new(), rest_size: None, then }
+    /// Returns the position of the function.
+    pub(crate) fn begin(&self) -> usize {
+        let moved = if self.rest > 0 { usize::from(self.closure.proto.parameters) } else { 0 };
+        self.base - self.rest - moved - 1
     }
 
     /// Returns the position after the last register.
@@ -148,11 +268,9 @@ impl Frame {
 
 impl Then {
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
-        if let Self::Protected { handler, .. } = self {
-            roots.push(handler.clone());
-        }
-        if let Self::Protected { then, .. } | Self::Handled { then, .. } = self {
-            then.add_roots(roots);
+        if let Self::Protected(protection) | Self::Handled(protection) = self {
+            roots.push(protection.handler.clone());
+            protection.then.add_roots(roots);
         }
     }
 }

@@ -4,41 +4,39 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
-use smallvec::SmallVec;
-
 use crate::code::Proto;
-use crate::memory::{COPIED_PER_STEP, Charge, Meter, Variable};
+use crate::memory::{Charge, Variable};
 use crate::native::Native;
-use crate::number::{parse_number, show};
+use crate::number::{DIGITS, show, write_number};
 use crate::table::Table;
+use crate::text::Text;
 use crate::thread::Thread;
 
-/// Size of texts that need no second allocation.
-const SHORT: usize = 24;
-
-/// The time for parsing a byte of a number, as the number of bytes that are copied in the same time.
-pub(crate) const PARSING: usize = 4;
-
 /// A value of Lua.
-#[derive(Clone, Default)]
+///
+/// Each variant holds one integer or pointer at most. Rust then passes a value in two registers, and not through memory. The
+/// variants that count references come last, so that one comparison tells them from the others.
+#[derive(Default)]
 pub enum Value {
     /// `nil`.
     #[default]
     Nil,
+    /// `false`.
+    False,
+    /// `true`.
+    True,
     /// The null of JSON, a light userdata.
     Null,
-    /// A boolean.
-    Bool(bool),
     /// A number.
-    Number(f64),
+    Number(Float),
+    /// A function of Rust.
+    Native(&'static Native),
     /// A string of bytes.
     Text(Text),
     /// A table.
     Table(Table),
     /// A function of Lua.
     Function(Rc<Closure>),
-    /// A function of Rust.
-    Native(&'static Native),
     /// A coroutine.
     Thread(Rc<Coroutine>),
     /// A captured variable. Programs never see it as a value.
@@ -46,25 +44,23 @@ pub enum Value {
     Variable(Rc<Variable>),
 }
 
-/// A string of bytes.
-#[derive(Clone)]
-pub struct Text(Rc<TextBody>);
-
-struct TextBody {
-    bytes: SmallVec<[u8; SHORT]>,
-    meter: Rc<Meter>,
-}
+/// An `f64`, stored as its bits for the layout of [`Value`].
+#[derive(Clone, Copy)]
+pub struct Float(u64);
 
 /// A function of Lua, with the variables that it has captured.
 pub struct Closure {
     pub(crate) proto: Rc<Proto>,
-    pub(crate) captures: Box<[Rc<Variable>]>,
+    /// The cell of each variable, or its value if the variable is never assigned.
+    pub(crate) captures: Box<[Value]>,
+    /// The latest collection that has reached the function.
+    pub(crate) round: Cell<u32>,
 }
 
 /// A coroutine.
 pub struct Coroutine {
     /// `None` while it runs, and after its end.
-    pub(crate) thread: RefCell<Option<Thread>>,
+    pub(crate) thread: RefCell<Option<Box<Thread>>>,
     pub(crate) status: Cell<Status>,
     pub(crate) round: Cell<u32>,
     pub(crate) size: Charge,
@@ -80,86 +76,24 @@ pub(crate) enum Status {
     Dead,
 }
 
-impl Text {
-    pub(crate) fn new(bytes: &[u8], meter: &Rc<Meter>) -> Self {
-        Self::wrap(SmallVec::from_slice(bytes), meter)
-    }
-
-    pub(crate) fn from_vec(mut bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
-        if bytes.len() <= SHORT {
-            Self::new(&bytes, meter)
-        } else {
-            bytes.shrink_to(bytes.len() + bytes.len() / 8 + SHORT);
-            Self::wrap(SmallVec::from_vec(bytes), meter)
-        }
-    }
-
-    /// Makes a text of bytes that were only copied, which takes less time than computing them.
-    pub(crate) fn from_copy(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
-        if bytes.len() <= COPIED_PER_STEP {
-            return Self::from_vec(bytes, meter);
-        }
-        let body = TextBody { bytes: SmallVec::from_vec(bytes), meter: Rc::clone(meter) };
-        meter.grow_by_copy(body.size());
-        Self(Rc::new(body))
-    }
-
-    fn wrap(bytes: SmallVec<[u8; SHORT]>, meter: &Rc<Meter>) -> Self {
-        let body = TextBody { bytes, meter: Rc::clone(meter) };
-        meter.grow(body.size());
-        Self(Rc::new(body))
-    }
-
-    /// Returns the bytes.
-    pub fn bytes(&self) -> &[u8] {
-        &self.0.bytes
-    }
-
-    /// Returns the bytes, and counts the time for one pass over them.
+impl Float {
+    /// Returns the number.
     #[inline]
-    pub(crate) fn read(&self) -> &[u8] {
-        self.0.meter.spend(self.0.bytes.len());
-        &self.0.bytes
-    }
-
-    /// Compares the bytes.
-    pub(crate) fn compare(&self, other: &Self) -> std::cmp::Ordering {
-        self.0.meter.spend(self.bytes().len().min(other.bytes().len()));
-        self.bytes().cmp(other.bytes())
-    }
-
-    fn to_number(&self) -> Option<f64> {
-        self.0.meter.spend(PARSING * self.bytes().len());
-        parse_number(self.bytes())
-    }
-
-    fn is_same(&self, other: &Self) -> bool {
-        Rc::ptr_eq(&self.0, &other.0) || {
-            let (one, other) = (self.bytes(), other.bytes());
-            if one.len() != other.len() {
-                return false;
-            }
-            self.0.meter.spend(one.len());
-            one == other
-        }
+    pub const fn get(self) -> f64 {
+        f64::from_bits(self.0)
     }
 }
 
-impl TextBody {
-    fn size(&self) -> usize {
-        size_of::<Self>() + if self.bytes.spilled() { self.bytes.capacity() } else { 0 }
-    }
-}
-
-impl Drop for TextBody {
-    fn drop(&mut self) {
-        self.meter.shrink(self.size());
+impl From<f64> for Float {
+    #[inline]
+    fn from(number: f64) -> Self {
+        Self(number.to_bits())
     }
 }
 
 impl Closure {
-    pub(crate) fn new(proto: Rc<Proto>, captures: Box<[Rc<Variable>]>) -> Rc<Self> {
-        let closure = Self { proto, captures };
+    pub(crate) fn new(proto: Rc<Proto>, captures: Box<[Value]>) -> Rc<Self> {
+        let closure = Self { proto, captures, round: Cell::new(0) };
         closure.proto.size.meter.grow(closure.size());
         Rc::new(closure)
     }
@@ -171,7 +105,9 @@ impl Closure {
 
 impl Drop for Closure {
     fn drop(&mut self) {
-        self.proto.size.meter.shrink(self.size());
+        let meter = &self.proto.size.meter;
+        meter.shrink(self.size());
+        self.captures.iter_mut().for_each(|value| meter.release(value.take()));
     }
 }
 
@@ -188,15 +124,92 @@ impl Coroutine {
             let mut values = Vec::new();
             thread.add_roots(&mut values);
             drop(thread);
-            self.size.meter.bury(values.into_iter());
+            values.into_iter().for_each(|value| self.size.meter.release(value));
         }
     }
 }
 
 impl Value {
+    /// The names of the types.
+    pub(crate) const TYPES: [&str; 8] =
+        ["nil", "userdata", "boolean", "number", "string", "table", "function", "thread"];
+
+    /// Returns a length or a position as a number.
+    #[inline]
+    pub(crate) fn from_index(index: usize) -> Self {
+        // Processors convert signed integers faster.
+        (index as i64 as f64).into()
+    }
+
+    /// Replaces the value. An assignment would call the destructor even for a number.
+    #[inline]
+    pub(crate) fn set(&mut self, value: Self) {
+        std::mem::replace(self, value).discard();
+    }
+
+    /// Drops the value, without a call if it counts no references.
+    #[inline]
+    pub(crate) fn discard(self) {
+        #[inline(never)]
+        fn drop_counted(value: Value) {
+            match value {
+                Value::Table(table) => drop(table),
+                Value::Text(text) => drop(text),
+                other => drop(other),
+            }
+        }
+
+        if self.is_counted() { drop_counted(self) } else { std::mem::forget(self) }
+    }
+
+    #[inline]
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::take(self)
+    }
+
+    /// Takes the value if it is a function of Lua.
+    #[inline(always)]
+    pub(crate) fn take_function(&mut self) -> Option<Rc<Closure>> {
+        if matches!(self, Self::Function(_))
+            && let Self::Function(closure) = self.take()
+        {
+            Some(closure)
+        } else {
+            None
+        }
+    }
+
+    #[inline]
+    const fn is_counted(&self) -> bool {
+        matches!(self, Self::Text(_)) || self.is_nested()
+    }
+
+    /// Returns true if the value can hold others.
+    #[inline]
+    pub(crate) const fn is_nested(&self) -> bool {
+        matches!(self, Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Variable(_))
+    }
+
+    /// Returns the value of a captured variable.
+    #[inline(always)]
+    pub(crate) fn content(&self) -> Self {
+        match self {
+            Self::Variable(variable) => variable.value.borrow().clone(),
+            other => other.clone(),
+        }
+    }
+
+    /// Changes the captured variable whose cell this is.
+    #[inline]
+    pub(crate) fn assign(&self, value: &Self) {
+        if let Self::Variable(variable) = self {
+            variable.value.replace(value.clone()).discard();
+        }
+    }
+
     /// Returns true unless the value is `nil` or `false`.
     pub const fn is_true(&self) -> bool {
-        !matches!(self, Self::Nil | Self::Bool(false))
+        !matches!(self, Self::Nil | Self::False)
     }
 
     /// Returns true for `nil`.
@@ -206,22 +219,37 @@ impl Value {
 
     /// Returns the name of the value's type.
     pub const fn type_name(&self) -> &'static str {
+        Self::TYPES[self.type_number()]
+    }
+
+    /// Returns the position of the value's type in [`TYPES`](Self::TYPES).
+    pub(crate) const fn type_number(&self) -> usize {
         match self {
-            Self::Nil => "nil",
-            Self::Null => "userdata",
-            Self::Bool(_) => "boolean",
-            Self::Number(_) => "number",
-            Self::Text(_) => "string",
-            Self::Table(_) => "table",
-            Self::Function(_) | Self::Native(_) => "function",
-            Self::Thread(_) | Self::Variable(_) => "thread",
+            Self::Nil => 0,
+            Self::Null => 1,
+            Self::False | Self::True => 2,
+            Self::Number(_) => 3,
+            Self::Text(_) => 4,
+            Self::Table(_) => 5,
+            Self::Function(_) | Self::Native(_) => 6,
+            Self::Thread(_) | Self::Variable(_) => 7,
+        }
+    }
+
+    /// Returns the number. Texts are not converted.
+    #[inline]
+    pub const fn number(&self) -> Option<f64> {
+        match self {
+            Self::Number(number) => Some(number.get()),
+            _ => None,
         }
     }
 
     /// Returns the value as a number. Texts are converted.
+    #[inline]
     pub fn to_number(&self) -> Option<f64> {
         match self {
-            Self::Number(number) => Some(*number),
+            Self::Number(number) => Some(number.get()),
             Self::Text(text) => text.to_number(),
             _ => None,
         }
@@ -231,12 +259,23 @@ impl Value {
     pub fn to_bytes(&self) -> Option<std::borrow::Cow<'_, [u8]>> {
         match self {
             Self::Text(text) => Some(text.bytes().into()),
-            Self::Number(number) => Some(show(*number).into_bytes().into()),
+            Self::Number(number) => Some(show(number.get()).into_bytes().into()),
             _ => None,
         }
     }
 
+    /// Appends the bytes of a text, or the digits of a number.
+    #[inline]
+    pub(crate) fn write_to(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Text(text) => out.extend_from_slice(text.bytes()),
+            Self::Number(number) => write_number(number.get(), DIGITS, out),
+            _ => {}
+        }
+    }
+
     /// Returns the table.
+    #[inline]
     pub const fn table(&self) -> Option<&Table> {
         match self {
             Self::Table(table) => Some(table),
@@ -247,9 +286,11 @@ impl Value {
     /// Compares without metamethods.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Nil, Self::Nil) | (Self::Null, Self::Null) => true,
-            (Self::Bool(one), Self::Bool(other)) => one == other,
-            (Self::Number(one), Self::Number(other)) => one == other,
+            (Self::Nil, Self::Nil)
+            | (Self::False, Self::False)
+            | (Self::True, Self::True)
+            | (Self::Null, Self::Null) => true,
+            (Self::Number(one), Self::Number(other)) => one.get() == other.get(),
             (Self::Text(one), Self::Text(other)) => one.is_same(other),
             (Self::Table(one), Self::Table(other)) => Rc::ptr_eq(&one.0, &other.0),
             (Self::Function(one), Self::Function(other)) => Rc::ptr_eq(one, other),
@@ -260,15 +301,47 @@ impl Value {
     }
 }
 
+impl Clone for Value {
+    /// Tests for the frequent variants first. One `match` would become an indirect jump.
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        #[inline(never)]
+        fn clone_rare(value: &Value) -> Value {
+            match value {
+                Value::False => Value::False,
+                Value::True => Value::True,
+                Value::Null => Value::Null,
+                Value::Thread(thread) => Value::Thread(Rc::clone(thread)),
+                Value::Variable(variable) => Value::Variable(Rc::clone(variable)),
+                _ => Value::Nil,
+            }
+        }
+
+        match self {
+            _ if self.is_counted() => match self {
+                Self::Text(text) => Self::Text(text.clone()),
+                Self::Table(table) => Self::Table(table.clone()),
+                Self::Function(closure) => Self::Function(Rc::clone(closure)),
+                _ => clone_rare(self),
+            },
+            Self::Number(number) => Self::Number(*number),
+            Self::Native(native) => Self::Native(native),
+            _ => clone_rare(self),
+        }
+    }
+}
+
 impl From<f64> for Value {
+    #[inline]
     fn from(number: f64) -> Self {
-        Self::Number(number)
+        Self::Number(number.into())
     }
 }
 
 impl From<bool> for Value {
+    #[inline]
     fn from(value: bool) -> Self {
-        Self::Bool(value)
+        if value { Self::True } else { Self::False }
     }
 }
 
@@ -278,8 +351,8 @@ impl fmt::Display for Value {
         match self {
             Self::Nil => f.write_str("nil"),
             Self::Null => f.write_str("userdata: (nil)"),
-            Self::Bool(value) => write!(f, "{value}"),
-            Self::Number(number) => f.write_str(&show(*number)),
+            Self::False | Self::True => write!(f, "{}", self.is_true()),
+            Self::Number(number) => f.write_str(&show(number.get())),
             Self::Text(text) => f.write_str(&String::from_utf8_lossy(text.bytes())),
             Self::Table(table) => write!(f, "table: {:p}", Rc::as_ptr(&table.0)),
             Self::Function(closure) => write!(f, "function: {:p}", Rc::as_ptr(closure)),

@@ -103,6 +103,11 @@ fn programs_that_need_too_much_are_stopped() {
             "local s, t = ('a = b '):rep(2000), {} for i = 1, 1000 do t[i] = loadstring(s) end",
             "not enough memory",
         ),
+        (
+            "local s = ('x'):rep(1e6) .. 'y' local function f() return s:gsub('y', f) end return f()",
+            "not enough memory",
+        ),
+        ("local function f() return ('x'):gsub('.', f) end return (pcall(f))", "not enough memory"),
         ("return (pcall(cmsgpack.unpack, ('\\1'):rep(1e6)))", "[false]"),
         ("return (pcall(struct.unpack, ('b'):rep(1e6), ('x'):rep(1e6)))", "[false]"),
         ("return tostring(setmetatable({}, {__tostring = tostring}))", "C stack overflow"),
@@ -132,6 +137,9 @@ fn long_library_calls_pause() {
         ("return #cjson.encode(('\\1'):rep(1e6))".into(), "[6000002]"),
         ("local t = {} for i = 1, 2e4 do t[i] = 0.5 end return #table.concat(t)".into(), "[60000]"),
         ("return #('ab'):rep(1e5):gsub('(a)(b)', '%2%1%0')".into(), "[400000]"),
+        ("return #('ab'):rep(1e5):gsub('a', string.upper)".into(), "[200000]"),
+        ("return ('a'):rep(3e5):find('^[%d_a]+$')".into(), "[1, 300000]"),
+        ("local t = {} for i = 1, 2e4 do t[i] = -i end table.sort(t) return t[2]".into(), "[-19999]"),
         ("return (('a'):rep(1500) .. 'b'):find('a.-c')".into(), "[nil]"),
         ("return (('a'):rep(9000) .. 'b'):find(('a'):rep(1000) .. 'b', 1, true)".into(), "[8001, 9001]"),
         (
@@ -176,7 +184,7 @@ fn large_operands_cost_steps() {
         "struct.size(spaces)",
     ] {
         let program = format!(
-            "local s, r, spaces, keys, holes = ('0'):rep(1e5), ('0'):rep(1e5), (' '):rep(1e5), cjson.new(), {{}} \
+            "local s, r, spaces, keys, holes = ('0'):rep(1e5), ('0'):rep(1e5), (' '):rep(1e5), {{[('0'):rep(1e5)] = 1}}, {{}} \
              for i = 1, 2e4 do holes[i] = i end for i = 1, 2e4 do holes[i] = nil end \
              for i = 1, 1000 do local x = {operation} end"
         );
@@ -206,6 +214,7 @@ fn programs_leave_no_cycles() {
         "local t = {} t.f = function() return t end",
         "coroutine.wrap(function() local me = coroutine.running() coroutine.yield() end)()",
         "local c = coroutine.create(function(me) coroutine.yield() end) coroutine.resume(c, c)",
+        "local c c = coroutine.wrap(function() ('x'):gsub('.', function() coroutine.yield(c) end) end) c()",
         "local t = {} t.t = t for word in ('a b'):gmatch('%a') do t[word] = cjson.new() end",
     ] {
         for end in [
@@ -237,6 +246,7 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     for program in [
         "local t = {} for i = 1, 20000 do t = {t} end t = nil return 1",
         "local f for i = 1, 20000 do local g = f f = function() return g end end f = nil return 1",
+        "local f for i = 1, 99 do local g, h = f, f f = function() return g, h end end collectgarbage() return 1",
         "local c for i = 1, 1000 do local d = c c = coroutine.create(function() return d end) end c = nil return 1",
     ] {
         assert_eq!(run(&mut machine, program, MANY), "[1]", "{program}");

@@ -6,7 +6,7 @@ use super::{Compiler, compile_function};
 use crate::ast::{Binary, Call, Expr, Field, Function, Unary};
 use crate::code::{ALL, CONSTANTS, Op};
 use crate::lexer::Problem;
-use crate::value::{Text, Value};
+use crate::value::Value;
 
 /// Number of list elements that a table receives at once.
 const BATCH: usize = 50;
@@ -26,7 +26,7 @@ impl Compiler<'_> {
     fn constant(&mut self, value: Value) -> usize {
         let is_same = |known: &Value| match (known, &value) {
             // Zero has two forms that are equal.
-            (Value::Number(one), Value::Number(other)) => one.to_bits() == other.to_bits(),
+            (Value::Number(one), Value::Number(other)) => one.get().to_bits() == other.get().to_bits(),
             _ => known.is_same(&value),
         };
         let last = self.constants.len();
@@ -52,9 +52,12 @@ impl Compiler<'_> {
     fn constant_of(&self, expr: &Expr) -> Option<Value> {
         match expr {
             Expr::Nil => Some(Value::Nil),
-            Expr::Bool(value) => Some(Value::Bool(*value)),
-            Expr::Number(number) => Some(Value::Number(*number)),
-            Expr::Text(text) => Some(Value::Text(Text::new(text, self.meter))),
+            Expr::Bool(value) => Some(Value::from(*value)),
+            Expr::Number(number) => Some(Value::from(*number)),
+            Expr::Unary(Unary::Negate, operand, _) if let Expr::Number(number) = **operand => {
+                Some(Value::from(-number))
+            }
+            Expr::Text(text) => Some(self.unit.text(text)),
             _ => None,
         }
     }
@@ -62,7 +65,7 @@ impl Compiler<'_> {
     /// Returns an operand with the value of an expression. Constants and variables need no new register.
     fn operand(&mut self, expr: &Expr) -> Result<u16, Problem> {
         match expr {
-            Expr::Local(local) if !local.is_captured.get() => Ok(local.register.get().into()),
+            Expr::Local(local) if !local.needs_cell() => Ok(local.register.get().into()),
             Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => self.operand(inner),
             _ => match self.constant_of(expr) {
                 Some(value) => self.constant_operand(value),
@@ -101,8 +104,7 @@ impl Compiler<'_> {
         match expr {
             Expr::Local(local) => {
                 let from = local.register.get();
-                let is_captured = local.is_captured.get();
-                self.emit(if is_captured {
+                self.emit(if local.needs_cell() {
                     Op::GetCaptured { to, cell: from }
                 } else {
                     Op::Move { to, from }
@@ -110,7 +112,7 @@ impl Compiler<'_> {
             }
             Expr::Outer(index, _) => _ = self.emit(Op::GetOuter { to, index: *index }),
             Expr::Global(name) => {
-                let index = self.constant(Value::Text(Text::new(name.as_bytes(), self.meter))) as u32;
+                let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::GetGlobal { to, index });
             }
             Expr::Index(pair, line) => {
@@ -119,7 +121,7 @@ impl Compiler<'_> {
                 self.describe(0, &pair.0);
                 self.emit(Op::Get { to, x, y });
             }
-            Expr::Unary(operator, operand, line) => {
+            Expr::Unary(operator, operand, line) if self.constant_of(expr).is_none() => {
                 let x = self.operand(operand)?;
                 self.line = *line;
                 self.describe(0, operand);
@@ -223,7 +225,7 @@ impl Compiler<'_> {
             _ => {
                 let free = self.free;
                 let at = match condition {
-                    Expr::Local(local) if !local.is_captured.get() => local.register.get(),
+                    Expr::Local(local) if !local.needs_cell() => local.register.get(),
                     _ => self.push(condition)?,
                 };
                 self.free = free;
@@ -249,7 +251,7 @@ impl Compiler<'_> {
     }
 
     pub(super) fn function(&mut self, function: &Function) -> Result<u8, Problem> {
-        let proto = compile_function(function, self.source, self.meter)?;
+        let proto = compile_function(function, self.unit)?;
         self.protos.push(proto);
         let to = self.take(1)?;
         self.emit(Op::Function { to, index: (self.protos.len() - 1) as u32 });
@@ -404,7 +406,7 @@ impl Compiler<'_> {
                 | Expr::Or(_)
         );
         match target {
-            Expr::Local(local) if is_simple && !local.is_captured.get() => {
+            Expr::Local(local) if is_simple && !local.needs_cell() => {
                 self.compute(value, local.register.get())
             }
             Expr::Local(_) => {
@@ -434,7 +436,7 @@ impl Compiler<'_> {
             (Expr::Local(local), _) => self.store(&Rc::clone(local), value),
             (Expr::Outer(index, _), _) => _ = self.emit(Op::SetOuter { index: *index, x: value }),
             (Expr::Global(name), _) => {
-                let index = self.constant(Value::Text(Text::new(name.as_bytes(), self.meter))) as u32;
+                let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::SetGlobal { x: value, index });
             }
             _ => return Err(self.problem("syntax error")),

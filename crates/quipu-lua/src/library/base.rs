@@ -1,9 +1,10 @@
 //! Functions without a library, and `coroutine`.
 
-use crate::machine::Error;
+use crate::machine::{Error, Event};
 use crate::native::{Call, Kind, MAX_RESULTS, Native};
 use crate::number::parse_in_base;
-use crate::value::{Closure, PARSING, Status, Value};
+use crate::text::PARSING;
+use crate::value::{Closure, Status, Value};
 
 /// Most bytes of a chunk's name in errors.
 const MAX_NAME: usize = 256;
@@ -16,7 +17,7 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("getmetatable", getmetatable),
     Native::new("ipairs", ipairs),
     Native::new("loadstring", loadstring),
-    Native::new("next", next),
+    Native::special("next", Kind::Next(next)),
     Native::new("pairs", pairs),
     Native::special("pcall", Kind::Pcall),
     Native::new("rawequal", rawequal),
@@ -39,15 +40,12 @@ pub(super) const COROUTINES: &[Native] = &[
     Native::special("yield", Kind::Yield),
 ];
 
-static NEXT: Native = Native::new("next", next);
-static NEXT_INDEX: Native = Native::new("ipairs", next_index);
+static NEXT: Native = Native::special("next", Kind::Next(next));
+static NEXT_INDEX: Native = Native::special("ipairs", Kind::NextIndex(next_index));
 
-fn some_value(call: &Call<'_>, index: usize) -> Result<Value, Error> {
-    if index < call.len() {
-        Ok(call.get(index).clone())
-    } else {
-        Err(call.bad_argument(index, "value expected"))
-    }
+#[inline]
+fn some_value<'a>(call: &'a Call<'_>, index: usize) -> Result<&'a Value, Error> {
+    if index < call.len() { Ok(call.get(index)) } else { Err(call.bad_argument(index, "value expected")) }
 }
 
 fn assert(call: &mut Call<'_>) -> Result<(), Error> {
@@ -66,8 +64,8 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
     match &*option {
         b"count" => call.give(call.machine.memory() as f64 / 1024.0),
         b"collect" | b"step" => {
-            let result = if *option == *b"step" { Value::Bool(true) } else { Value::Number(0.0) };
-            call.machine.meter.ask_for_collection();
+            let result = if *option == *b"step" { Value::True } else { Value::from(0.0) };
+            call.machine.shared.meter.ask_for_collection();
             call.give(result);
         }
         // These only tune the collector, which the memory limit depends on.
@@ -102,7 +100,7 @@ pub(super) fn error_for_caller(call: &mut Call<'_>) -> Result<(), Error> {
 fn getmetatable(call: &mut Call<'_>) -> Result<(), Error> {
     let meta = match some_value(call, 0)? {
         Value::Table(table) => table.meta(),
-        Value::Text(_) => Some(call.machine.strings.clone()),
+        Value::Text(_) => Some(call.machine.shared.strings.clone()),
         _ => None,
     };
     let shown = meta.map_or(Value::Nil, |meta| match meta.get_text(b"__metatable") {
@@ -120,7 +118,7 @@ fn setmetatable(call: &mut Call<'_>) -> Result<(), Error> {
         Value::Nil if call.len() > 1 => None,
         _ => return Err(call.bad_argument(1, "nil or table expected")),
     };
-    if !table.meta_event("__metatable").is_nil() {
+    if !call.machine.event(call.get(0), Event::Metatable).is_nil() {
         return Err(call.error("cannot change a protected metatable"));
     }
     if table.is_fixed() {
@@ -140,12 +138,15 @@ fn ipairs(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn next_index(call: &mut Call<'_>) -> Result<(), Error> {
-    let index = call.number(1)? + 1.0;
-    let value = call.table(0)?.get(&Value::Number(index));
-    if value.is_nil() {
-        call.give(Value::Nil);
-    } else {
-        call.give(index);
+    let index = call.number(1)?;
+    let entry = call.table(0)?.next_index(index);
+    give_entry(call, entry)
+}
+
+/// Returns a key and its value, or only `nil` after the last entry.
+fn give_entry(call: &mut Call<'_>, (key, value): (Value, Value)) -> Result<(), Error> {
+    call.give(key);
+    if !value.is_nil() {
         call.give(value);
     }
     Ok(())
@@ -160,15 +161,8 @@ fn pairs(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn next(call: &mut Call<'_>) -> Result<(), Error> {
-    match call.table(0)?.next(call.get(1)) {
-        Err(_) => return Err(call.bare_error("invalid key to 'next'")),
-        Ok(None) => call.give(Value::Nil),
-        Ok(Some((key, value))) => {
-            call.give(key);
-            call.give(value);
-        }
-    }
-    Ok(())
+    let entry = call.table(0)?.next(call.get(1)).map_err(|_| call.bare_error("invalid key to 'next'"))?;
+    give_entry(call, entry)
 }
 
 fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
@@ -188,7 +182,12 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
     };
     call.spend(128 * program.bytes().len());
     call.reserve(32 * program.bytes().len())?;
-    match crate::compiler::compile(program.bytes(), &name.into(), &call.machine.meter) {
+    match crate::compiler::compile(
+        program.bytes(),
+        &name.into(),
+        call.machine.shared.names.all(),
+        &call.machine.shared.meter,
+    ) {
         Ok(proto) => call.give(Value::Function(Closure::new(proto, Box::default()))),
         Err(problem) => {
             call.give(Value::Nil);
@@ -199,13 +198,13 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn rawequal(call: &mut Call<'_>) -> Result<(), Error> {
-    let is_same = some_value(call, 0)?.is_same(&some_value(call, 1)?);
+    let is_same = some_value(call, 0)?.is_same(some_value(call, 1)?);
     call.give(is_same);
     Ok(())
 }
 
 fn rawget(call: &mut Call<'_>) -> Result<(), Error> {
-    let value = call.table(0)?.get(&some_value(call, 1)?);
+    let value = call.table(0)?.get(some_value(call, 1)?);
     call.give(value);
     Ok(())
 }
@@ -215,7 +214,7 @@ fn rawset(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
-    call.machine.set_raw(&table, key, value)?;
+    call.machine.set_raw(&table, key, value.clone())?;
     call.give(table);
     Ok(())
 }
@@ -248,13 +247,13 @@ fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
         call.spend(PARSING * text.len());
         parse_in_base(&text, base)
     };
-    call.give(number.map_or(Value::Nil, Value::Number));
+    call.give(number.map_or(Value::Nil, Value::from));
     Ok(())
 }
 
 fn type_of(call: &mut Call<'_>) -> Result<(), Error> {
-    let name = some_value(call, 0)?.type_name();
-    call.give_text(name.into())
+    call.give(call.machine.shared.names.type_of(some_value(call, 0)?));
+    Ok(())
 }
 
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
@@ -264,7 +263,7 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
         return Err(call.error("too many results to unpack"));
     }
     for index in first..=last {
-        call.give(table.get(&Value::Number(index as f64)));
+        call.give(table.get(&Value::from(index as f64)));
     }
     Ok(())
 }

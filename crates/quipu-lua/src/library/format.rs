@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use crate::machine::Error;
 use crate::native::Call;
-use crate::number::{FRACTION_STEPS, fixed, general, scientific, to_unsigned};
-use crate::value::PARSING;
+use crate::number::{FRACTION_STEPS, fixed, general, scientific, to_unsigned, write_digits};
+use crate::text::PARSING;
 
 /// Texts from this length on are not padded, as in Lua.
 const LONG: usize = 100;
@@ -26,7 +26,7 @@ struct Options {
 pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
     let format = call.text(0)?;
     call.spend(PARSING * format.bytes().len());
-    let (mut rest, mut result, mut argument) = (format.bytes(), Vec::new(), 0);
+    let (mut rest, mut result, mut argument) = (format.bytes(), call.machine.shared.meter.buffer(), 0);
     while let [byte, after @ ..] = rest {
         rest = after;
         if *byte != b'%' {
@@ -41,7 +41,7 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
                 return Err(call.error("invalid option '%' to 'format'"));
             };
             rest = after;
-            result.extend(convert(call, &options, *letter, argument)?);
+            convert(call, &options, *letter, argument, &mut result)?;
             call.reserve(result.len())?;
             call.check_time()?;
         }
@@ -84,60 +84,59 @@ fn digits(rest: &mut &[u8]) -> usize {
     number
 }
 
-fn convert(call: &Call<'_>, options: &Options, letter: u8, argument: usize) -> Result<Vec<u8>, Error> {
-    let precision = options.precision.unwrap_or(6);
-    let number = match letter {
-        b'c' => return Ok(options.pad(vec![call.integer(argument)? as u8], false)),
-        b'q' => return quoted(call, &text(call, argument)?),
+/// Appends an argument.
+fn convert(
+    call: &Call<'_>,
+    options: &Options,
+    letter: u8,
+    argument: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), Error> {
+    let begin = out.len();
+    let mut can_have_zeros = false;
+    match letter {
+        b'c' => out.push(call.integer(argument)? as u8),
+        b'q' => return quoted(call, &text(call, argument)?, out),
         b's' => {
             let text = text(call, argument)?;
-            if options.precision.is_none() && text.len() >= LONG {
-                return Ok(text.into_owned());
-            }
             // C ends the text at a zero.
-            let most = options.precision.unwrap_or(usize::MAX);
-            let end = text.iter().take(most).take_while(|byte| **byte != 0).count();
-            return Ok(options.pad(text[..end].to_vec(), false));
+            let end = match options.precision {
+                None if text.len() >= LONG => text.len(),
+                most => text.iter().take(most.unwrap_or(LONG)).take_while(|byte| **byte != 0).count(),
+            };
+            out.extend_from_slice(&text[..end]);
         }
         b'd' | b'i' => {
             let integer = call.integer(argument)?;
-            let digits = options.at_least(integer.unsigned_abs().to_string());
-            return Ok(options.signed(integer < 0, &digits, options.precision.is_none()));
+            out.extend(options.sign(integer < 0));
+            options.integer(integer.unsigned_abs(), b'u', out);
+            can_have_zeros = options.precision.is_none();
         }
         b'u' | b'o' | b'x' | b'X' => {
             let integer = to_unsigned(call.number(argument)?);
-            let prefix = if options.is_alternate && integer != 0 { letter } else { 0 };
-            let digits = match letter {
-                b'u' => integer.to_string(),
-                b'o' => format!("{integer:o}"),
-                b'x' => format!("{integer:x}"),
-                _ => format!("{integer:X}"),
-            };
-            let digits = options.at_least(digits);
-            let digits = match prefix {
-                b'x' => format!("0x{digits}"),
-                b'X' => format!("0X{digits}"),
-                b'o' => format!("0{digits}"),
-                _ => digits,
-            };
-            return Ok(options.pad(digits.into_bytes(), options.precision.is_none()));
+            if options.is_alternate && integer != 0 && letter != b'u' {
+                out.push(b'0');
+                out.extend((letter != b'o').then_some(letter));
+            }
+            options.integer(integer, letter, out);
+            can_have_zeros = options.precision.is_none();
         }
-        b'e' | b'E' | b'f' | b'g' | b'G' => call.number(argument)?,
+        b'e' | b'E' | b'f' | b'g' | b'G' => {
+            let (number, precision) = (call.number(argument)?, options.precision.unwrap_or(6));
+            // The time grows with the digits before and after the point.
+            let digits = precision + libm::ilogb(number).clamp(0, 1024) as usize;
+            call.machine.shared.meter.count(FRACTION_STEPS + 8 * digits);
+            out.extend(options.sign(number.is_sign_negative()));
+            options.fraction(number.abs(), letter, precision, out);
+            can_have_zeros = number.is_finite();
+        }
         other => {
             let letter = char::from(other);
             return Err(call.error(&format!("invalid option '%{letter}' to 'format'")));
         }
-    };
-    let size = number.abs();
-    // The time grows with the digits before and after the point.
-    call.machine.meter.count(FRACTION_STEPS + 8 * (precision + libm::ilogb(size).clamp(0, 1024) as usize));
-    let digits = match letter.to_ascii_lowercase() {
-        b'e' => scientific(size, precision),
-        b'f' => fixed(size, precision),
-        _ => general(size, precision, options.is_alternate),
-    };
-    let digits = if letter.is_ascii_uppercase() { digits.to_ascii_uppercase() } else { digits };
-    Ok(options.signed(number.is_sign_negative(), &digits, number.is_finite()))
+    }
+    options.pad(out, begin, can_have_zeros);
+    Ok(())
 }
 
 fn text<'a>(call: &'a Call<'_>, argument: usize) -> Result<Cow<'a, [u8]>, Error> {
@@ -148,43 +147,64 @@ fn text<'a>(call: &'a Call<'_>, argument: usize) -> Result<Cow<'a, [u8]>, Error>
 }
 
 impl Options {
-    /// Adds zeros up to the precision.
-    fn at_least(&self, digits: String) -> String {
-        match self.precision {
-            Some(0) if digits == "0" => String::new(),
-            Some(precision) => format!("{digits:0>precision$}"),
-            None => digits,
+    const fn sign(&self, is_negative: bool) -> Option<u8> {
+        match (is_negative, self.has_plus, self.has_space) {
+            (true, ..) => Some(b'-'),
+            (_, true, _) => Some(b'+'),
+            (_, _, true) => Some(b' '),
+            _ => None,
         }
     }
 
-    fn signed(&self, is_negative: bool, digits: &str, can_have_zeros: bool) -> Vec<u8> {
-        let sign = match (is_negative, self.has_plus, self.has_space) {
-            (true, ..) => "-",
-            (_, true, _) => "+",
-            (_, _, true) => " ",
-            _ => "",
+    /// Appends the digits of an integer, with zeros up to the precision.
+    fn integer(&self, integer: u64, letter: u8, out: &mut Vec<u8>) {
+        let begin = out.len();
+        match letter {
+            _ if integer == 0 && self.precision == Some(0) => {}
+            b'u' => write_digits(integer, out),
+            b'o' => out.extend(format!("{integer:o}").bytes()),
+            b'x' => out.extend(format!("{integer:x}").bytes()),
+            _ => out.extend(format!("{integer:X}").bytes()),
+        }
+        insert(out, begin, b'0', self.precision.unwrap_or(0).saturating_sub(out.len() - begin));
+    }
+
+    /// Appends a number that is not negative.
+    fn fraction(&self, number: f64, letter: u8, precision: usize, out: &mut Vec<u8>) {
+        let mut digits = match letter.to_ascii_lowercase() {
+            b'e' => scientific(number, precision),
+            b'f' => fixed(number, precision),
+            _ => general(number, precision, self.is_alternate),
         };
-        self.pad([sign.as_bytes(), digits.as_bytes()].concat(), can_have_zeros)
+        if letter.is_ascii_uppercase() {
+            digits.make_ascii_uppercase();
+        }
+        out.extend_from_slice(digits.as_bytes());
     }
 
-    /// Fills a text up to the width.
-    fn pad(&self, text: Vec<u8>, can_have_zeros: bool) -> Vec<u8> {
-        let missing = self.width.saturating_sub(text.len());
+    /// Fills the text from `begin` on up to the width.
+    fn pad(&self, out: &mut Vec<u8>, begin: usize, can_have_zeros: bool) {
+        let missing = self.width.saturating_sub(out.len() - begin);
         if self.is_left {
-            return [text, vec![b' '; missing]].concat();
+            insert(out, out.len(), b' ', missing);
+        } else if self.has_zeros && can_have_zeros {
+            let sign = usize::from(matches!(out.get(begin), Some(b'-' | b'+' | b' ')));
+            insert(out, begin + sign, b'0', missing);
+        } else {
+            insert(out, begin, b' ', missing);
         }
-        if !(self.has_zeros && can_have_zeros) {
-            return [vec![b' '; missing], text].concat();
-        }
-        let sign = usize::from(matches!(text.first(), Some(b'-' | b'+' | b' ')));
-        [&text[..sign], &vec![b'0'; missing], &text[sign..]].concat()
     }
 }
 
+/// Inserts a byte several times.
+fn insert(out: &mut Vec<u8>, at: usize, byte: u8, count: usize) {
+    (0..count).for_each(|_| out.insert(at, byte));
+}
+
 /// Writes a text as a program can read it.
-fn quoted(call: &Call<'_>, text: &[u8]) -> Result<Vec<u8>, Error> {
+fn quoted(call: &Call<'_>, text: &[u8], result: &mut Vec<u8>) -> Result<(), Error> {
     call.spend(PARSING * text.len());
-    let mut result = vec![b'"'];
+    result.push(b'"');
     for byte in text {
         match byte {
             b'"' | b'\\' | b'\n' => result.extend([b'\\', *byte]),
@@ -195,5 +215,5 @@ fn quoted(call: &Call<'_>, text: &[u8]) -> Result<Vec<u8>, Error> {
         call.reserve(result.len())?;
     }
     result.push(b'"');
-    Ok(result)
+    Ok(())
 }

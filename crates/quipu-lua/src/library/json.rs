@@ -1,10 +1,12 @@
 //! `cjson`.
 
+use smallvec::smallvec;
+
 use super::json_reader::Reader;
 use crate::machine::Error;
 use crate::memory::Charge;
 use crate::native::{Call, Maker, Native};
-use crate::number::{general, steps_to_show};
+use crate::number::{floor, steps_to_show, write_number};
 use crate::table::Table;
 use crate::task::Problem;
 use crate::value::Value;
@@ -105,7 +107,7 @@ const INT: i64 = i32::MAX as i64;
 
 /// Adds default settings for a copy of the library, and returns their number.
 pub(super) fn new_instance(call: &mut Call<'_>) -> Result<(), Error> {
-    let size = Charge::new(2 * size_of::<(Settings, Charge)>(), &call.machine.meter);
+    let size = Charge::new(2 * size_of::<(Settings, Charge)>(), &call.machine.shared.meter);
     let others = &mut call.machine.settings.json.others;
     let number = others.len();
     others.push((Settings::default(), size));
@@ -151,7 +153,8 @@ fn number(
 fn switch(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
     *value = match call.get(0) {
         Value::Nil => *value,
-        Value::Bool(new) => *new,
+        Value::False => false,
+        Value::True => true,
         _ => match &*call.bytes(0)? {
             b"on" => true,
             b"off" => false,
@@ -185,7 +188,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
     if matches!(text.bytes(), [0, ..] | [_, 0, ..]) {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
-    call.start(async move { Ok(vec![Reader::new(text.bytes(), &settings, maker).document().await?]) })
+    call.start(async move { Ok(smallvec![Reader::new(text.bytes(), &settings, maker).document().await?]) })
 }
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
@@ -195,9 +198,9 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let value = call.get(0).clone();
     call.start(async move {
-        let mut writer = Writer { settings, maker, bytes: Vec::new() };
+        let mut writer = Writer { settings, bytes: maker.0.buffer(), maker };
         writer.value(&value, 0).await?;
-        Ok(vec![writer.maker.finish(writer.bytes)?])
+        Ok(smallvec![writer.maker.finish(writer.bytes)?])
     })
 }
 
@@ -215,8 +218,9 @@ impl Writer {
     async fn value(&mut self, value: &Value, depth: i64) -> Result<(), Problem> {
         match value {
             Value::Nil | Value::Null => self.bytes.extend(b"null"),
-            Value::Bool(value) => self.bytes.extend(if *value { b"true".as_slice() } else { b"false" }),
-            Value::Number(number) => self.number(*number)?,
+            Value::False => self.bytes.extend(b"false"),
+            Value::True => self.bytes.extend(b"true"),
+            Value::Number(number) => self.number(number.get())?,
             Value::Text(text) => self.quoted(text.bytes()).await?,
             Value::Table(table) => Box::pin(self.table(table, depth + 1)).await?,
             other => return Err(unsupported(other, "type not supported")),
@@ -230,12 +234,12 @@ impl Writer {
         if !number.is_finite() && settings.writes_null {
             self.bytes.extend(b"null");
         } else if !number.is_finite() && !settings.writes_infinite {
-            return Err(unsupported(&Value::Number(number), "must not be NaN or Inf"));
+            return Err(unsupported(&Value::from(number), "must not be NaN or Inf"));
         } else if number.is_nan() {
             self.bytes.extend(b"nan");
         } else {
-            self.maker.0.count(steps_to_show(&Value::Number(number)));
-            self.bytes.extend(general(number, settings.digits as usize, false).as_bytes());
+            self.maker.0.count(steps_to_show(&Value::from(number)));
+            write_number(number, settings.digits as usize, &mut self.bytes);
         }
         Ok(())
     }
@@ -278,7 +282,7 @@ impl Writer {
         if length > 0 {
             for index in 1..=length {
                 self.bytes.push(if index == 1 { b'[' } else { b',' });
-                self.value(&table.get(&Value::Number(index as f64)), depth).await?;
+                self.value(&table.get(&Value::from(index as f64)), depth).await?;
             }
             self.bytes.push(b']');
             return Ok(());
@@ -292,7 +296,7 @@ impl Writer {
                 Value::Text(text) => self.quoted(text.bytes()).await?,
                 Value::Number(number) => {
                     self.bytes.push(b'"');
-                    self.number(*number)?;
+                    self.number(number.get())?;
                     self.bytes.push(b'"');
                 }
                 other => return Err(unsupported(other, "table key must be a number or string")),
@@ -320,8 +324,8 @@ impl Writer {
 
 /// Returns the largest index of a table and the number of its entries, or `None` if it has other keys.
 pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
-    table.entries().try_fold((0, 0), |(most, count), (key, _)| match key {
-        Value::Number(number) if number >= 1.0 && number.floor() == number => {
+    table.entries().try_fold((0, 0), |(most, count), (key, _)| match key.number() {
+        Some(number) if number >= 1.0 && floor(number) == number => {
             Some((i64::max(most, number as i64), count + 1))
         }
         _ => None,

@@ -4,7 +4,8 @@ use super::json::{DEEPEST, Settings};
 use crate::native::Maker;
 use crate::number::parse_number;
 use crate::task::Problem;
-use crate::value::{PARSING, Value};
+use crate::text::PARSING;
+use crate::value::Value;
 
 /// The steps for reading a value.
 const VALUE_STEPS: usize = 12;
@@ -50,7 +51,7 @@ impl<'a> Reader<'a> {
             Token::Sign(_) => "T_COMMA",
             Token::Value(Value::Text(_)) => "T_STRING",
             Token::Value(Value::Number(_)) => "T_NUMBER",
-            Token::Value(Value::Bool(_)) => "T_BOOLEAN",
+            Token::Value(Value::False | Value::True) => "T_BOOLEAN",
             Token::Value(_) => "T_NULL",
             Token::End => "T_END",
             Token::Error(name) => name,
@@ -96,7 +97,7 @@ impl<'a> Reader<'a> {
                 other => return Err(self.unexpected("colon", &other)),
             }
             let value = self.next();
-            table.set(key, self.value(value, depth).await?);
+            table.set(&key, self.value(value, depth).await?);
             match self.next() {
                 Token::Sign(b'}') => return Ok(Value::Table(table)),
                 Token::Sign(b',') => token = self.next(),
@@ -112,8 +113,8 @@ impl<'a> Reader<'a> {
         if matches!(token, Token::Sign(b']')) {
             return Ok(Value::Table(table));
         }
-        for index in 1.. {
-            table.set(Value::Number(f64::from(index)), self.value(token, depth).await?);
+        loop {
+            table.push(self.value(token, depth).await?);
             match self.next() {
                 Token::Sign(b']') => break,
                 Token::Sign(b',') => token = self.next(),
@@ -135,14 +136,6 @@ impl<'a> Reader<'a> {
         self.at += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count();
         self.begin = self.at;
         let rest = &self.text[self.at..];
-        for (word, value) in
-            [("null", Value::Null), ("true", Value::Bool(true)), ("false", Value::Bool(false))]
-        {
-            if rest.starts_with(word.as_bytes()) {
-                self.at += word.len();
-                return Token::Value(value);
-            }
-        }
         match rest.first() {
             None => Token::End,
             Some(sign @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
@@ -150,9 +143,17 @@ impl<'a> Reader<'a> {
                 Token::Sign(*sign)
             }
             Some(b'"') => self.quoted(),
+            Some(b'n') if rest.starts_with(b"null") => self.word(4, Value::Null),
+            Some(b't') if rest.starts_with(b"true") => self.word(4, Value::True),
+            Some(b'f') if rest.starts_with(b"false") => self.word(5, Value::False),
             Some(b'-' | b'0'..=b'9' | b'i' | b'I' | b'n' | b'N') => self.number(),
             _ => Token::Error("invalid token"),
         }
+    }
+
+    const fn word(&mut self, length: usize, value: Value) -> Token {
+        self.at += length;
+        Token::Value(value)
     }
 
     /// Reads the longest text that is a number.
@@ -167,7 +168,7 @@ impl<'a> Reader<'a> {
                 && let Some(number) = parse_number(text)
             {
                 self.at += length;
-                return Token::Value(Value::Number(number));
+                return Token::Value(Value::from(number));
             }
         }
         Token::Error(if self.text[self.at].is_ascii_alphabetic() {
@@ -183,8 +184,13 @@ impl<'a> Reader<'a> {
         loop {
             let rest = &self.text[self.at..];
             let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).unwrap_or(rest.len());
-            text.extend_from_slice(&rest[..plain]);
             self.at += plain;
+            // A string without escapes needs no buffer.
+            if text.is_empty() && rest.get(plain) == Some(&b'"') {
+                self.at += 1;
+                return Token::Value(self.maker.text(&rest[..plain]));
+            }
+            text.extend_from_slice(&rest[..plain]);
             match rest[plain..] {
                 [b'"', ..] => {
                     self.at += 1;

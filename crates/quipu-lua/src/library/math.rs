@@ -2,6 +2,7 @@
 
 use crate::machine::Error;
 use crate::native::{Call, Native};
+use crate::number::floor;
 
 /// The largest number of `math.random`, in C and Redis.
 const MOST: u64 = 0x7fff_ffff;
@@ -12,12 +13,12 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("asin", |call| apply(call, libm::asin)),
     Native::new("atan", |call| apply(call, libm::atan)),
     Native::new("atan2", |call| apply_two(call, libm::atan2)),
-    Native::new("ceil", |call| apply(call, f64::ceil)),
+    Native::new("ceil", |call| apply(call, |x| -floor(-x))),
     Native::new("cos", |call| apply(call, libm::cos)),
     Native::new("cosh", |call| apply(call, libm::cosh)),
     Native::new("deg", |call| apply(call, f64::to_degrees)),
     Native::new("exp", |call| apply(call, libm::exp)),
-    Native::new("floor", |call| apply(call, f64::floor)),
+    Native::new("floor", |call| apply(call, floor)),
     Native::new("fmod", |call| apply_two(call, |x, y| x % y)),
     Native::new("frexp", frexp),
     Native::new("ldexp", |call| apply_two(call, |x, exponent| libm::ldexp(x, exponent as i32))),

@@ -1,10 +1,12 @@
 //! `cmsgpack`.
 
+use smallvec::smallvec;
+
 use super::json::largest_index;
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Maker, Native};
 use crate::table::Table;
-use crate::task::Problem;
+use crate::task::{Problem, Values};
 use crate::value::Value;
 
 /// Deepest nesting that is written. What is deeper becomes nil, as in Redis.
@@ -37,21 +39,22 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     if call.is_empty() {
         return Err(call.error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
-    let values: Vec<Value> = (0..call.len()).map(|index| call.get(index).clone()).collect();
+    let values: Values = (0..call.len()).map(|index| call.get(index).clone()).collect();
     let maker = call.maker();
     call.start(async move {
-        let mut bytes = Vec::new();
+        let mut bytes = maker.0.buffer();
         for value in &values {
             write(&maker, value, &mut bytes, 0).await?;
         }
-        Ok(vec![maker.finish(bytes)?])
+        Ok(smallvec![maker.finish(bytes)?])
     })
 }
 
 async fn write(maker: &Maker, value: &Value, out: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
     match value {
-        Value::Bool(value) => out.push(if *value { 0xc3 } else { 0xc2 }),
-        Value::Number(number) => write_number(*number, out),
+        Value::False => out.push(0xc2),
+        Value::True => out.push(0xc3),
+        Value::Number(number) => write_number(number.get(), out),
         Value::Text(text) => {
             let length = text.bytes().len();
             match length {
@@ -106,7 +109,7 @@ async fn write_table(maker: &Maker, table: &Table, out: &mut Vec<u8>, depth: usi
             _ => write_head(0xdd, &(length as u32).to_be_bytes(), out),
         }
         for index in 1..=length {
-            write(maker, &table.get(&Value::Number(index as f64)), out, depth + 1).await?;
+            write(maker, &table.get(&Value::from(index as f64)), out, depth + 1).await?;
         }
         return Ok(());
     }
@@ -137,7 +140,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     let maker = call.maker();
     call.start(async move {
         let mut reader = Reader { rest: &text.bytes()[offset as usize..], maker };
-        let mut values = Vec::new();
+        let mut values = Values::new();
         while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
             if values.len() >= MAX_RESULTS {
                 return Err("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)".into());
@@ -146,7 +149,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
         }
         if limit > 0 {
             let end = length - reader.rest.len();
-            values.insert(0, Value::Number(if end == length { -1.0 } else { end as f64 }));
+            values.insert(0, Value::from(if end == length { -1.0 } else { end as f64 }));
         }
         Ok(values)
     })
@@ -182,18 +185,18 @@ impl Reader<'_> {
         self.maker.work(VALUE_STEPS).await;
         let kind = self.take(1)?[0];
         Ok(match kind {
-            0..0x80 => Value::Number(f64::from(kind)),
-            0xe0.. => Value::Number(f64::from(kind as i8)),
+            0..0x80 => Value::from(f64::from(kind)),
+            0xe0.. => Value::from(f64::from(kind as i8)),
             0x80..0x90 => Box::pin(self.map(u64::from(kind & 15), depth)).await?,
             0x90..0xa0 => Box::pin(self.array(u64::from(kind & 15), depth)).await?,
             0xa0..0xc0 => self.text(u64::from(kind & 31))?,
             0xc0 => Value::Nil,
-            0xc2 => Value::Bool(false),
-            0xc3 => Value::Bool(true),
-            0xca => Value::Number(f64::from(f32::from_bits(self.unsigned(4)? as u32))),
-            0xcb => Value::Number(f64::from_bits(self.unsigned(8)?)),
-            0xcc..=0xcf => Value::Number(self.unsigned(1 << (kind - 0xcc))? as f64),
-            0xd0..=0xd3 => Value::Number(self.signed(1 << (kind - 0xd0))?),
+            0xc2 => Value::False,
+            0xc3 => Value::True,
+            0xca => Value::from(f64::from(f32::from_bits(self.unsigned(4)? as u32))),
+            0xcb => Value::from(f64::from_bits(self.unsigned(8)?)),
+            0xcc..=0xcf => Value::from(self.unsigned(1 << (kind - 0xcc))? as f64),
+            0xd0..=0xd3 => Value::from(self.signed(1 << (kind - 0xd0))?),
             0xc4..=0xc6 | 0xd9..=0xdb => {
                 let size = 1 << if kind < 0xd0 { kind - 0xc4 } else { kind - 0xd9 };
                 let length = self.unsigned(size)?;
@@ -219,7 +222,7 @@ impl Reader<'_> {
     async fn array(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
         let table = self.maker.table(0, 0);
         for index in 1..=length {
-            table.set(Value::Number(index as f64), self.value(depth + 1).await?);
+            table.set(&Value::from(index as f64), self.value(depth + 1).await?);
         }
         Ok(Value::Table(table))
     }
@@ -228,7 +231,7 @@ impl Reader<'_> {
         let table = self.maker.table(0, 0);
         for _ in 0..length {
             let (key, value) = (self.value(depth + 1).await?, self.value(depth + 1).await?);
-            table.set(key, value);
+            table.set(&key, value);
         }
         Ok(Value::Table(table))
     }

@@ -3,7 +3,8 @@
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Native};
 use crate::number::to_unsigned;
-use crate::value::{PARSING, Value};
+use crate::text::PARSING;
+use crate::value::Value;
 
 /// Largest size of an integer.
 const LARGEST: usize = 32;
@@ -47,7 +48,7 @@ impl<'a> Format<'a> {
     fn next(&mut self, call: &Call<'_>, at: usize) -> Result<Option<Item>, Error> {
         while let [letter, rest @ ..] = self.rest {
             self.rest = rest;
-            call.machine.meter.count(LETTER_STEPS);
+            call.machine.shared.meter.count(LETTER_STEPS);
             call.check_time()?;
             let size = match letter {
                 b' ' => continue,
@@ -155,7 +156,7 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
         }
         at += padding;
         if letter == b'c' && size == 0 {
-            let Some(Value::Number(previous)) = values.pop() else {
+            let Some(previous) = values.pop().as_ref().and_then(Value::number) else {
                 return Err(call.error("format 'c0' needs a previous size"));
             };
             size = previous as usize;
@@ -178,7 +179,7 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
                 values.push(call.maker().text(bytes));
                 at += 1;
             }
-            _ => values.push(Value::Number(number(letter, format.order(bytes.to_vec())))),
+            _ => values.push(Value::from(number(letter, format.order(bytes.to_vec())))),
         }
     }
     for value in values {

@@ -2,8 +2,11 @@
 //!
 //! The matcher backtracks with a stack of its own, so that a search can pause.
 
+use std::task::Poll;
+
 use smallvec::SmallVec;
 
+use super::class::Class;
 use crate::native::Maker;
 use crate::task::Problem;
 use crate::value::Value;
@@ -51,15 +54,42 @@ pub(super) struct Matcher<'a> {
     pattern: &'a [u8],
     maker: &'a Maker,
     captures: SmallVec<[(usize, usize); 4]>,
-    retries: Vec<Retry>,
+    retries: SmallVec<[Retry; 8]>,
+    /// The class with which the pattern begins, and the byte after it.
+    leading: Option<(Class<'a>, Option<u8>)>,
+    /// The position at which the match is being tried, and the place at which that try has paused.
+    begin: usize,
+    paused: Option<Place>,
+    /// The position up to which a repetition had been scanned when the search paused.
+    scanned: usize,
     /// True if the pattern begins with `^`, and matches only at the first position.
     pub(super) is_anchored: bool,
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn new(text: &'a [u8], pattern: &'a [u8], maker: &'a Maker) -> Self {
-        let is_anchored = pattern.first() == Some(&b'^');
-        Self { text, pattern, maker, captures: SmallVec::new(), retries: Vec::new(), is_anchored }
+    /// Prepares a search. `has_anchor` is false if a leading `^` has no meaning.
+    #[inline]
+    pub(super) fn new(text: &'a [u8], pattern: &'a [u8], has_anchor: bool, maker: &'a Maker) -> Self {
+        let is_anchored = has_anchor && pattern.first() == Some(&b'^');
+        let leading = if is_anchored { None } else { leading_class(pattern, maker) };
+        let (captures, retries) = (SmallVec::new(), SmallVec::new());
+        Self {
+            text,
+            pattern,
+            maker,
+            captures,
+            retries,
+            leading,
+            begin: 0,
+            paused: None,
+            scanned: 0,
+            is_anchored,
+        }
+    }
+
+    /// Returns the bytes that the search has allocated.
+    pub(super) fn size(&self) -> usize {
+        self.retries.capacity() * size_of::<Retry>()
     }
 
     pub(super) fn has_captures(&self) -> bool {
@@ -67,49 +97,88 @@ impl<'a> Matcher<'a> {
     }
 
     /// Finds the first match that begins at a position or later. Returns its begin and end.
-    pub(super) async fn search(&mut self, mut at: usize) -> Result<Option<(usize, usize)>, Problem> {
-        let mut leading = None;
-        while at <= self.text.len() {
-            if let Some(end) = self.run(at, usize::from(self.is_anchored)).await? {
-                return Ok(Some((at, end)));
+    pub(super) async fn search(&mut self, at: usize) -> Result<Option<(usize, usize)>, Problem> {
+        self.begin = at;
+        loop {
+            match self.advance()? {
+                Poll::Ready(end) => return Ok(end.map(|end| (self.begin, end))),
+                Poll::Pending => self.maker.work(0).await,
             }
-            if self.is_anchored {
-                break;
-            }
-            if let Some((p, end)) = *leading.get_or_insert_with(|| self.leading_repetition()) {
-                at = self.span(at, p, end).await;
-            }
-            at += 1;
         }
-        Ok(None)
     }
 
-    /// Returns the class that the pattern repeats at its beginning, as in `(.-):`.
-    ///
-    /// If such a pattern fails at the first byte of a run of that class, it fails at the others too: it would try the rest of
-    /// the pattern at the same positions. Skipping them makes the search linear. That does not hold for back references.
-    fn leading_repetition(&self) -> Option<(usize, usize)> {
-        self.maker.0.count(self.pattern.len() / 4);
-        let p = self.pattern.iter().position(|byte| *byte != b'(')?;
-        if matches!(self.pattern[p..], [b')', ..] | [b'%', b'b' | b'f', ..])
-            || self.pattern.windows(2).any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
+    /// Does the same, unless it needs a pause.
+    pub(super) fn try_search(&mut self, at: usize) -> Result<Poll<Option<(usize, usize)>>, Problem> {
+        self.begin = at;
+        Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
+    }
+
+    /// Continues the search until it ends or the meter is tired. Returns the end of the match.
+    fn advance(&mut self) -> Result<Poll<Option<usize>>, Problem> {
+        while self.begin <= self.text.len() {
+            let place = self.paused.take().unwrap_or_else(|| self.begin_try());
+            match self.run(place)? {
+                Poll::Ready(None) if !self.is_anchored => self.begin = self.next_begin(),
+                other => return Ok(other),
+            }
+        }
+        Ok(Poll::Ready(None))
+    }
+
+    /// Skips the bytes with which no match can begin, and returns the first place of a try.
+    fn begin_try(&mut self) -> Place {
+        if let Some((class, sign)) = self.leading
+            && !matches!(sign, Some(b'*' | b'?' | b'-'))
         {
-            return None;
+            self.begin = self.scan(self.begin, class, false).0;
         }
-        let end = self.end_of_class(p).ok()?;
-        matches!(self.pattern.get(end), Some(b'*' | b'+' | b'-')).then_some((p, end))
+        self.captures.clear();
+        self.retries.clear();
+        (self.begin, self.is_anchored.into())
     }
 
-    /// Returns the captures of a match, or the whole match if there are none.
-    pub(super) fn captured(&self, begin: usize, end: usize) -> Result<Vec<Value>, Problem> {
-        let value = |index| match self.capture(index, begin, end)? {
-            Capture::Text(text) => self.maker.reserve(text.len()).map(|()| self.maker.text(text)),
-            Capture::Position(at) => Ok(Value::Number(at as f64)),
-        };
-        (0..self.captures.len().max(1)).map(value).collect()
+    /// Returns the next position at which a match can begin, after a failed try.
+    ///
+    /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it fails at the others too: it would try its
+    /// rest at the same positions. Skipping them makes the search linear. That does not hold for back references.
+    fn next_begin(&self) -> usize {
+        match self.leading {
+            Some((class, Some(b'*' | b'+' | b'-')))
+                if self.fits(self.begin, class) && !self.has_back_reference() =>
+            {
+                let mut scanned = (self.begin, false);
+                while !scanned.1 && !self.maker.0.is_exhausted() {
+                    scanned = self.scan(scanned.0, class, true);
+                }
+                scanned.0 + usize::from(scanned.1)
+            }
+            _ => self.begin + 1,
+        }
+    }
+
+    fn has_back_reference(&self) -> bool {
+        self.maker.0.count(self.pattern.len() / 4);
+        self.pattern.windows(2).any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
+    }
+
+    /// Passes on the captures of a match, or the whole match if there are none.
+    pub(super) fn give_captures(
+        &self,
+        begin: usize,
+        end: usize,
+        give: &mut dyn FnMut(Value),
+    ) -> Result<(), Problem> {
+        for index in 0..self.captures.len().max(1) {
+            give(match self.capture(index, begin, end)? {
+                Capture::Text(text) => self.maker.reserve(text.len()).map(|()| self.maker.text(text))?,
+                Capture::Position(at) => Value::from_index(at),
+            });
+        }
+        Ok(())
     }
 
     /// Returns one of those, counted from 0.
+    #[inline]
     pub(super) fn capture(&self, index: usize, begin: usize, end: usize) -> Result<Capture<'a>, Problem> {
         match self.captures.get(index) {
             None if index == 0 => Ok(Capture::Text(&self.text[begin..end])),
@@ -120,17 +189,15 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Matches the pattern from `p` on at the position `s`. Returns the end of the match.
-    async fn run(&mut self, mut s: usize, mut p: usize) -> Found {
-        self.captures.clear();
-        self.retries.clear();
-        loop {
-            self.maker.work(1).await;
+    /// Continues the try at one position until it ends or the meter is tired. Returns the end of the match.
+    fn run(&mut self, (mut s, mut p): Place) -> Result<Poll<Option<usize>>, Problem> {
+        while !self.maker.0.is_tired() {
+            self.maker.0.count(1);
             if self.retries.len() > DEEPEST {
                 return Err("pattern too complex".into());
             }
             let next = match self.pattern.get(p..).unwrap_or_default() {
-                [] => return Ok(Some(s)),
+                [] => return Ok(Poll::Ready(Some(s))),
                 [b'$'] => (s == self.text.len()).then_some((s, p + 1)),
                 [b'(', b')', ..] => self.open(s, POSITION).map(|()| Some((s, p + 2)))?,
                 [b'(', ..] => self.open(s, OPEN).map(|()| Some((s, p + 1)))?,
@@ -138,24 +205,37 @@ impl<'a> Matcher<'a> {
                 [b'%', b'b', ..] => self.balanced(s, p + 2)?.map(|s| (s, p + 4)),
                 [b'%', b'f', ..] => self.frontier(s, p + 2)?.map(|p| (s, p)),
                 [b'%', digit @ b'0'..=b'9', ..] => self.repeated(s, *digit)?.map(|s| (s, p + 2)),
-                _ => {
-                    let end = self.end_of_class(p)?;
-                    match self.pattern.get(end) {
-                        Some(b'?') => self.longest(s, s + usize::from(self.fits(s, p, end)), end + 1),
-                        Some(sign @ (b'*' | b'+')) => {
-                            let most = self.span(s, p, end).await;
-                            self.longest(s + usize::from(*sign == b'+'), most, end + 1)
-                        }
-                        Some(b'-') => Some(self.shortest(s, p, end)),
-                        _ => self.fits(s, p, end).then_some((s + 1, end)),
-                    }
-                }
+                _ => self.item(s, p)?,
             };
             match next.or_else(|| self.backtrack()) {
                 Some(next) => (s, p) = next,
-                None => return Ok(None),
+                None => return Ok(Poll::Ready(None)),
             }
         }
+        self.paused = Some((s, p));
+        Ok(Poll::Pending)
+    }
+
+    /// Matches a class, or a repetition of one. Returns the next place.
+    #[inline]
+    fn item(&mut self, s: usize, p: usize) -> Result<Option<Place>, Problem> {
+        let end = end_of_class(self.pattern, p, self.maker)?;
+        let class = Class::new(&self.pattern[p..end]);
+        Ok(match self.pattern.get(end) {
+            Some(b'?') => self.longest(s, s + usize::from(self.fits(s, class)), end + 1),
+            Some(sign @ (b'*' | b'+')) => {
+                let from = s.max(std::mem::take(&mut self.scanned));
+                let (most, is_complete) = self.scan(from, class, true);
+                if !is_complete {
+                    // The same item continues, possibly after a pause.
+                    self.scanned = most;
+                    return Ok(Some((s, p)));
+                }
+                self.longest(s + usize::from(*sign == b'+'), most, end + 1)
+            }
+            Some(b'-') => Some(self.shortest(s, p, end)),
+            _ => self.fits(s, class).then_some((s + 1, end)),
+        })
     }
 
     /// Undoes the latest parts of the match, and returns the next place to try.
@@ -163,7 +243,7 @@ impl<'a> Matcher<'a> {
         loop {
             match self.retries.pop()? {
                 Retry::Shorter { least, s, p } => return self.longest(least, s, p),
-                Retry::Longer { s, p, end } if self.fits(s, p, end) => {
+                Retry::Longer { s, p, end } if self.fits(s, Class::new(&self.pattern[p..end])) => {
                     return Some(self.shortest(s + 1, p, end));
                 }
                 Retry::Longer { .. } => {}
@@ -175,7 +255,8 @@ impl<'a> Matcher<'a> {
 
     /// Continues at `s`, and later at the positions before it down to `least`.
     fn longest(&mut self, least: usize, s: usize, p: usize) -> Option<Place> {
-        if s > least {
+        // Nothing can fail after the end of the pattern.
+        if s > least && p < self.pattern.len() {
             self.retries.push(Retry::Shorter { least, s: s - 1, p });
         }
         (s >= least).then_some((s, p))
@@ -187,17 +268,15 @@ impl<'a> Matcher<'a> {
         (s, end + 1)
     }
 
-    /// Returns the first position from `s` on whose byte does not fit a class.
-    async fn span(&self, mut s: usize, p: usize, end: usize) -> usize {
-        let chunk = 1 + CHUNK / (end - p);
-        loop {
-            let count = (s..s + chunk).take_while(|at| self.fits(*at, p, end)).count();
-            s += count;
-            self.maker.work(count / 2).await;
-            if count < chunk {
-                return s;
-            }
-        }
+    /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them, and false if it
+    /// has stopped early because there are many.
+    #[inline(always)]
+    fn scan(&self, s: usize, class: Class<'_>, fitting: bool) -> (usize, bool) {
+        let most = if class.size() == 1 { CHUNK } else { 1 + CHUNK / class.size() };
+        let rest = &self.text[s..self.text.len().min(s + most)];
+        let count = class.count(rest, fitting);
+        self.maker.0.count((count + 1) * class.size() / 4);
+        (s + count, count < most)
     }
 
     fn open(&mut self, s: usize, length: usize) -> Result<(), Problem> {
@@ -246,10 +325,11 @@ impl<'a> Matcher<'a> {
         if self.pattern.get(p) != Some(&b'[') {
             return Err("missing '[' after '%f' in pattern".into());
         }
-        let end = self.end_of_class(p)?;
+        let end = end_of_class(self.pattern, p, self.maker)?;
         let before = if s == 0 { 0 } else { self.text[s - 1] };
         let after = self.text.get(s).copied().unwrap_or(0);
-        Ok((!self.is_in_set(before, p, end) && self.is_in_set(after, p, end)).then_some(end))
+        let set = Class::new(&self.pattern[p..end]);
+        Ok((!set.contains(before) && set.contains(after)).then_some(end))
     }
 
     /// Matches the text of an earlier capture.
@@ -265,81 +345,46 @@ impl<'a> Matcher<'a> {
         Ok(self.text[s..].starts_with(captured).then_some(s + length))
     }
 
-    /// Returns the end of the single byte, class or set that begins at `p`.
-    fn end_of_class(&self, p: usize) -> Result<usize, Problem> {
-        match self.pattern[p..] {
-            [b'%'] => Err("malformed pattern (ends with '%')".into()),
-            [b'%', ..] => Ok(p + 2),
-            [b'[', ..] => {
-                let mut at = p + 1;
-                if self.pattern.get(at) == Some(&b'^') {
-                    at += 1;
-                }
-                // A bracket at the beginning is a part of the set.
-                loop {
-                    match self.pattern.get(at) {
-                        None => {
-                            self.maker.0.count((at - p) / 4);
-                            return Err("malformed pattern (missing ']')".into());
-                        }
-                        Some(b'%') => at += 2,
-                        Some(_) => at += 1,
-                    }
-                    if self.pattern.get(at) == Some(&b']') {
-                        self.maker.0.count((at - p) / 4);
-                        return Ok(at + 1);
-                    }
-                }
-            }
-            _ => Ok(p + 1),
-        }
-    }
-
-    /// Returns true if the byte at `s` is what the pattern between `p` and `end` means.
+    /// Returns true if there is a byte at `s` that fits a class.
     #[inline]
-    fn fits(&self, s: usize, p: usize, end: usize) -> bool {
-        let Some(byte) = self.text.get(s).copied() else { return false };
-        match self.pattern[p] {
-            b'.' => true,
-            b'%' => is_in_class(byte, self.pattern[p + 1]),
-            b'[' => self.is_in_set(byte, p, end),
-            other => other == byte,
-        }
-    }
-
-    fn is_in_set(&self, byte: u8, p: usize, end: usize) -> bool {
-        let set = &self.pattern[p + 1..end - 1];
-        self.maker.0.count(set.len() / 4);
-        let (is_negated, mut set) = match set {
-            [b'^', rest @ ..] => (true, rest),
-            _ => (false, set),
-        };
-        let mut is_in = false;
-        while !is_in {
-            (is_in, set) = match set {
-                [] => break,
-                [b'%', class, rest @ ..] => (is_in_class(byte, *class), rest),
-                [first, b'-', last, rest @ ..] => ((*first..=*last).contains(&byte), rest),
-                [single, rest @ ..] => (*single == byte, rest),
-            };
-        }
-        is_in != is_negated
+    fn fits(&self, s: usize, class: Class<'_>) -> bool {
+        self.maker.0.count(class.size() / 4);
+        self.text.get(s).is_some_and(|byte| class.contains(*byte))
     }
 }
 
-fn is_in_class(byte: u8, class: u8) -> bool {
-    let is_in = match class.to_ascii_lowercase() {
-        b'a' => byte.is_ascii_alphabetic(),
-        b'c' => byte.is_ascii_control(),
-        b'd' => byte.is_ascii_digit(),
-        b'l' => byte.is_ascii_lowercase(),
-        b'p' => byte.is_ascii_punctuation(),
-        b's' => byte.is_ascii_whitespace() || byte == 11,
-        b'u' => byte.is_ascii_uppercase(),
-        b'w' => byte.is_ascii_alphanumeric(),
-        b'x' => byte.is_ascii_hexdigit(),
-        b'z' => byte == 0,
-        _ => return class == byte,
-    };
-    is_in != class.is_ascii_uppercase()
+/// Returns the class with which a pattern begins, as in `%d` or `(.-):`, and the byte after it.
+#[inline]
+fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Option<u8>)> {
+    let p = pattern.iter().take(CAPTURES).position(|byte| *byte != b'(')?;
+    if matches!(pattern[p..], [b'$'] | [b')', ..] | [b'%', b'b' | b'f' | b'0'..=b'9', ..]) {
+        return None;
+    }
+    let end = end_of_class(pattern, p, maker).ok()?;
+    Some((Class::new(&pattern[p..end]), pattern.get(end).copied()))
+}
+
+/// Returns the end of the single byte, class or set that begins at `p`.
+#[inline(always)]
+fn end_of_class(pattern: &[u8], p: usize, maker: &Maker) -> Result<usize, Problem> {
+    match pattern[p..] {
+        [b'%'] => Err("malformed pattern (ends with '%')".into()),
+        [b'%', ..] => Ok(p + 2),
+        [b'[', ..] => end_of_set(pattern, p, maker).ok_or_else(|| "malformed pattern (missing ']')".into()),
+        _ => Ok(p + 1),
+    }
+}
+
+fn end_of_set(pattern: &[u8], p: usize, maker: &Maker) -> Option<usize> {
+    let mut at = p + 1 + usize::from(pattern.get(p + 1) == Some(&b'^'));
+    let mut end = None;
+    // A bracket at the beginning is a part of the set.
+    while end.is_none()
+        && let Some(byte) = pattern.get(at)
+    {
+        at += if *byte == b'%' { 2 } else { 1 };
+        end = (pattern.get(at) == Some(&b']')).then_some(at + 1);
+    }
+    maker.0.count((at - p) / 4);
+    end
 }

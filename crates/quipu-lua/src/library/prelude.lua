@@ -1,52 +1,18 @@
-local search, gsub, resume, fail, length_to_sort, new_json, choose_json = ...
-local type, getmetatable, tostring, unpack, next = type, getmetatable, tostring, unpack, next
-local loadstring, concat, create, sub = loadstring, table.concat, coroutine.create, string.sub
+local next_match, gsub, resume, fail, length_to_sort, new_json, choose_json = ...
+local type, next = type, next
+local loadstring, concat, create = loadstring, table.concat, coroutine.create
 
 function string.gmatch(text, pattern)
-  local at = 1
-  local function continue(first, after, ...)
-    if not first then
-      at = nil
-      return nil
-    end
-    at = after > first and after or after + 1
-    return ...
-  end
-  return function()
-    if at then return continue(search(text, pattern, at, true)) end
-  end
+  local cursor = {0}
+  return function() return next_match(text, pattern, cursor) end
 end
 string.gfind = string.gmatch
 
 function string.gsub(text, pattern, replacement, most)
-  local replace = replacement
   if type(replacement) == 'table' then
-    replace = function(key) return replacement[key] end
-  elseif type(replacement) ~= 'function' then
-    return gsub(text, pattern, replacement, most)
+    return gsub(text, pattern, function(key) return replacement[key] end, most)
   end
-  text = tostring(text)
-  most = most or #text + 1
-  local parts, copied, count, at = {}, 1, 0, 1
-  while count < most do
-    local match = {search(text, pattern, at)}
-    local first, after = match[1], match[2]
-    if not first then break end
-    count = count + 1
-    local value = replace(unpack(match, 3))
-    if value then
-      if type(value) ~= 'string' and type(value) ~= 'number' then
-        fail('invalid replacement value (a ' .. type(value) .. ')')
-      end
-      parts[#parts + 1] = sub(text, copied, first - 1)
-      parts[#parts + 1] = value
-      copied = after
-    end
-    at = after > first and after or after + 1
-    if sub(pattern, 1, 1) == '^' then break end
-  end
-  parts[#parts + 1] = sub(text, copied)
-  return concat(parts), count
+  return gsub(text, pattern, replacement, most)
 end
 
 local function less(a, b) return a < b end

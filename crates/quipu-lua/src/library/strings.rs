@@ -1,11 +1,18 @@
 //! `string`. The functions that call others are in the prelude.
 
+use std::task::Poll;
+
+use smallvec::smallvec;
+
 use super::format::format;
 use super::pattern::{Capture, Matcher};
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Maker, Native};
-use crate::task::Problem;
-use crate::value::{PARSING, Value};
+use crate::number::steps_to_show;
+use crate::table::Table;
+use crate::task::{Problem, Values};
+use crate::text::PARSING;
+use crate::value::Value;
 
 /// Bytes that have a meaning in patterns.
 const SPECIAL: &[u8] = b"^$*+?.([%-";
@@ -74,17 +81,22 @@ fn len(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn lower(call: &mut Call<'_>) -> Result<(), Error> {
-    let text = call.bytes(0)?.to_ascii_lowercase();
-    call.give_text(text)
+    transform(call, <[u8]>::make_ascii_lowercase)
 }
 
 fn upper(call: &mut Call<'_>) -> Result<(), Error> {
-    let text = call.bytes(0)?.to_ascii_uppercase();
-    call.give_text(text)
+    transform(call, <[u8]>::make_ascii_uppercase)
 }
 
 fn reverse(call: &mut Call<'_>) -> Result<(), Error> {
-    let text = call.bytes(0)?.iter().rev().copied().collect();
+    transform(call, <[u8]>::reverse)
+}
+
+/// Returns a changed copy of the first argument.
+fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
+    let mut text = call.machine.shared.meter.buffer();
+    text.extend_from_slice(&call.bytes(0)?);
+    change(&mut text);
     call.give_text(text)
 }
 
@@ -100,7 +112,7 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
     let first = position(call.integer(1)?, length).max(1);
     let last = position(call.integer_or(2, -1)?, length).min(length as i64);
     let part = if first > last { &[][..] } else { &text.bytes()[(first - 1) as usize..last as usize] };
-    call.give_text(part.to_vec())
+    call.give_bytes(part)
 }
 
 fn find(call: &mut Call<'_>) -> Result<(), Error> {
@@ -115,9 +127,9 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
     call.start(async move {
         Ok(match find_plain(&maker, text.bytes(), pattern.bytes(), first).await {
             Some(at) => {
-                vec![Value::Number((at + 1) as f64), Value::Number((at + pattern.bytes().len()) as f64)]
+                smallvec![Value::from((at + 1) as f64), Value::from((at + pattern.bytes().len()) as f64)]
             }
-            None => vec![Value::Nil],
+            None => smallvec![Value::Nil],
         })
     })
 }
@@ -147,60 +159,105 @@ fn match_text(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 /// The results of a search.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
     /// The captures, or the match itself.
     Captures,
+    /// The same for `gmatch`, with a list that receives the position of the next search.
+    Next(Table),
     /// The first and the last position of the match, and the captures.
     Positions,
-    /// The first position of the match, the one after it, and the captures or the match itself.
-    Both { ignores_anchor: bool },
 }
 
 /// Finds the pattern in the second argument in the first one.
 fn search_from(call: &mut Call<'_>, first: usize, wanted: Wanted) -> Result<(), Error> {
     let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
+    let has_anchor = !matches!(wanted, Wanted::Next(_));
+    maker.0.count(MATCH_STEPS);
+    // Nearly all searches end without a pause, and need no task. The others begin again as one.
+    let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
+    if let Poll::Ready(found) = matcher.try_search(first).map_err(|problem| call.failure(problem))? {
+        return wanted
+            .give(&matcher, found, &mut |value| call.give(value))
+            .map_err(|problem| call.failure(problem));
+    }
+    drop(matcher);
     call.start(async move {
-        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), &maker);
-        matcher.is_anchored &= wanted != Wanted::Both { ignores_anchor: true };
-        maker.work(MATCH_STEPS).await;
-        let Some((begin, end)) = matcher.search(first).await? else { return Ok(vec![Value::Nil]) };
-        let last = match wanted {
-            Wanted::Captures => return matcher.captured(begin, end),
-            Wanted::Positions => end,
-            Wanted::Both { .. } => end + 1,
-        };
-        let mut values = vec![Value::Number((begin + 1) as f64), Value::Number(last as f64)];
-        if wanted != Wanted::Positions || matcher.has_captures() {
-            values.extend(matcher.captured(begin, end)?);
-        }
+        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
+        let (found, mut values) = (matcher.search(first).await?, Values::new());
+        wanted.give(&matcher, found, &mut |value| values.push(value))?;
         Ok(values)
     })
 }
 
-/// Finds a pattern from a position on, for `gmatch` and `gsub`. The last argument is true if `^` has no meaning.
-pub(super) fn search(call: &mut Call<'_>) -> Result<(), Error> {
-    let (first, ignores_anchor) = (call.integer(2)?, call.get(3).is_true());
-    search_from(call, (first - 1) as usize, Wanted::Both { ignores_anchor })
+impl Wanted {
+    /// Passes on the results of a search that has `found` a match with a begin and an end.
+    fn give(
+        &self,
+        matcher: &Matcher<'_>,
+        found: Option<(usize, usize)>,
+        give: &mut dyn FnMut(Value),
+    ) -> Result<(), Problem> {
+        let Some((begin, end)) = found else {
+            give(Value::Nil);
+            return Ok(());
+        };
+        match self {
+            Self::Captures => {}
+            Self::Next(cursor) => cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1)))),
+            Self::Positions => {
+                give(Value::from_index(begin + 1));
+                give(Value::from_index(end));
+                if !matcher.has_captures() {
+                    return Ok(());
+                }
+            }
+        }
+        matcher.give_captures(begin, end, give)
+    }
 }
 
-/// Replaces matches by a text, in which `%1` is a capture.
+/// Returns the captures of the next match, for `gmatch`. The third argument is a list with the position from 0, which moves.
+pub(super) fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
+    let cursor = call.table(2)?;
+    let Some(first) = cursor.with_list(|list| list[0].take().number()) else { return Ok(()) };
+    search_from(call, first as usize, Wanted::Next(cursor))
+}
+
+/// Replaces matches by a text, in which `%1` is a capture, or by what a function returns for the captures.
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
     let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
-    if call.get(2).to_bytes().is_none() {
-        return Err(call.bad_argument(2, "string/function/table expected"));
-    }
-    let replacement = call.text(2)?;
+    let replacement = match call.get(2) {
+        function @ (Value::Function(_) | Value::Native(_)) => function.clone(),
+        Value::Text(_) | Value::Number(_) => call.text(2)?.into(),
+        _ => return Err(call.bad_argument(2, "string/function/table expected")),
+    };
     let most = call.integer_or(3, text.bytes().len() as i64 + 1)?;
     call.start(async move {
         let text = text.bytes();
-        let mut matcher = Matcher::new(text, pattern.bytes(), &maker);
-        let (mut result, mut at, mut copied, mut count) = (Vec::new(), 0, 0, 0);
+        let mut matcher = Matcher::new(text, pattern.bytes(), true, &maker);
+        let (mut result, mut at, mut copied, mut count) = (maker.0.buffer(), 0, 0, 0);
         while count < most {
             let Some((begin, end)) = matcher.search(at).await? else { break };
             count += 1;
             maker.append(&mut result, &text[copied..begin])?;
-            replace(&maker, replacement.bytes(), &matcher, (begin, end), &mut result).await?;
+            if let Value::Text(template) = &replacement {
+                replace(&maker, template.bytes(), &matcher, (begin, end), &mut result).await?;
+            } else {
+                let mut captures = Values::new();
+                matcher.give_captures(begin, end, &mut |value| captures.push(value))?;
+                let value = maker.call(&replacement, &mut captures, result.capacity() + matcher.size()).await;
+                maker.work(MATCH_STEPS + steps_to_show(&value)).await;
+                match value.to_bytes() {
+                    Some(bytes) => maker.append(&mut result, &bytes)?,
+                    None if !value.is_true() => maker.append(&mut result, &text[begin..end])?,
+                    None => {
+                        return Err(Problem::Raised(format!(
+                            "invalid replacement value (a {})",
+                            value.type_name()
+                        )));
+                    }
+                }
+            }
             copied = end;
             at = if end > begin { end } else { end + 1 };
             if matcher.is_anchored {
@@ -208,7 +265,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
             }
         }
         maker.append(&mut result, &text[copied..])?;
-        Ok(vec![maker.finish(result)?, Value::Number(count as f64)])
+        Ok(smallvec![maker.finish(result)?, Value::from(count as f64)])
     })
 }
 

@@ -1,5 +1,8 @@
 //! `table`. The functions that call others are in the prelude.
 
+use smallvec::smallvec;
+
+use super::sort::Sorter;
 use crate::machine::Error;
 use crate::native::{Call, Native};
 use crate::number::steps_to_show;
@@ -21,9 +24,9 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let (first, last) = (call.integer_or(2, 1)?, call.integer_or(3, table.len() as i64)?);
     let maker = call.maker();
     call.start(async move {
-        let mut text = Vec::new();
+        let mut text = maker.0.buffer();
         for index in first..=last {
-            let value = table.get(&Value::Number(index as f64));
+            let value = table.get(&Value::from(index as f64));
             let Some(part) = value.to_bytes() else {
                 let kind = value.type_name();
                 return Err(Problem::Raised(format!(
@@ -35,7 +38,7 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
             maker.append(&mut text, separator)?;
             maker.work(1 + steps_to_show(&value)).await;
         }
-        Ok(vec![maker.finish(text)?])
+        Ok(smallvec![maker.finish(text)?])
     })
 }
 
@@ -66,9 +69,9 @@ fn insert(call: &mut Call<'_>) -> Result<(), Error> {
     if at >= end || !table.insert_at(at as usize, value.clone()) {
         // The elements are not in a list, or none is moved.
         for index in (at..end).rev() {
-            table.set(Value::Number((index + 1) as f64), table.get(&Value::Number(index as f64)));
+            table.set(&Value::from((index + 1) as f64), table.get(&Value::from(index as f64)));
         }
-        table.set(Value::Number(at as f64), value);
+        table.set(&Value::from(at as f64), value);
     }
     Ok(())
 }
@@ -84,11 +87,11 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
         return Ok(());
     }
     let value = table.remove_at(at as usize).unwrap_or_else(|| {
-        let value = table.get(&Value::Number(at as f64));
+        let value = table.get(&Value::from(at as f64));
         for index in at..end {
-            table.set(Value::Number(index as f64), table.get(&Value::Number((index + 1) as f64)));
+            table.set(&Value::from(index as f64), table.get(&Value::from((index + 1) as f64)));
         }
-        table.set(Value::Number(end as f64), Value::Nil);
+        table.set(&Value::from(end as f64), Value::Nil);
         value
     });
     call.give(value);
@@ -97,15 +100,15 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let most = table.entries().fold(0.0_f64, |most, (key, _)| match key {
-        Value::Number(number) => most.max(number),
-        _ => most,
-    });
+    let most =
+        table.entries().fold(0.0_f64, |most, (key, _)| key.number().map_or(most, |number| most.max(number)));
     call.give(most);
     Ok(())
 }
 
-/// Checks the arguments of `sort`, and returns the number of elements.
+/// Checks the arguments of `sort`, and returns the number of elements that are left to sort.
+///
+/// Numbers, or texts, in their natural order need no function of the program. They are sorted here, and none is left.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     if table.is_fixed() && table.len() > 1 {
@@ -115,6 +118,27 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         let kind = call.get(1).type_name();
         return Err(call.bad_argument(1, &format!("function expected, got {kind}")));
     }
-    call.give(table.len() as f64);
-    Ok(())
+    let (length, maker) = (table.len(), call.maker());
+    let is_plain = |list: &mut [Value]| {
+        maker.0.count(length);
+        let list = &list[..length];
+        list.iter().all(|value| value.number().is_some_and(is_ordered))
+            || list.iter().all(|value| matches!(value, Value::Text(_)))
+    };
+    if !call.get(1).is_nil() || !table.with_list(is_plain) {
+        call.give(length as f64);
+        return Ok(());
+    }
+    call.start(async move {
+        let mut sorter = Sorter::new(length);
+        while !table.with_list(|list| sorter.run(list, &maker.0)) {
+            maker.work(0).await;
+        }
+        Ok(smallvec![Value::from(0.0)])
+    })
+}
+
+/// Returns false for NaN and -0, whose place in a sorted list depends on the algorithm.
+fn is_ordered(number: f64) -> bool {
+    !number.is_nan() && (number != 0.0 || number.is_sign_positive())
 }

@@ -3,20 +3,15 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use super::{Error, Host, Machine, Parent, Paused};
-use crate::code::ALL;
+use super::{Error, Event, Host, Machine, Parent};
+use crate::code::{ALL, Proto};
 use crate::memory::Charge;
-use crate::native::{Call, Kind, Native};
+use crate::native::{Call, Kind, Native, Run};
 use crate::number::steps_to_show;
 use crate::task::Task;
-use crate::thread::{Frame, Then, Thread};
+use crate::text::Text;
+use crate::thread::{CALLS, Frame, OTHER_USE, Paused, Protection, STACK, Then, Thread};
 use crate::value::{Closure, Coroutine, Status, Value};
-
-/// Most calls inside each other, as in Lua.
-const CALLS: usize = 20_000;
-
-/// Most values on a stack.
-const STACK: usize = 1 << 20;
 
 /// Most coroutines that have resumed each other.
 const COROUTINES: usize = 200;
@@ -31,6 +26,7 @@ const NATIVE_STEPS: usize = 2;
 type Prepared = (usize, usize, Then);
 
 impl Machine {
+    #[inline(always)]
     pub(super) fn call_at(
         &mut self,
         host: &mut dyn Host,
@@ -39,16 +35,59 @@ impl Machine {
         results: u8,
     ) -> Result<(), Error> {
         let (at, count) = self.called(at, arguments);
-        let then = Then::Store { to: at, count: results };
-        if let Value::Function(closure) = &self.thread.stack[at] {
-            return self.enter(Rc::clone(closure), at, count, then);
+        self.call_stored(host, at, count, results)
+    }
+
+    /// Calls a value, and stores its results in its place.
+    #[inline(always)]
+    fn call_stored(
+        &mut self,
+        host: &mut dyn Host,
+        at: usize,
+        count: usize,
+        results: u8,
+    ) -> Result<(), Error> {
+        if let Some(closure) = self.thread.stack[at].take_function() {
+            return self.enter(closure, at, count, Then::Store { to: at, count: results });
         }
-        self.call(host, at, count, then)
+        match self.thread.stack[at] {
+            Value::Native(&Native { name, kind: Kind::Plain(run) }) => {
+                self.call_plain(host, name, run, at, count, results)
+            }
+            _ => self.call(host, at, count, Then::Store { to: at, count: results }),
+        }
+    }
+
+    /// Calls a library function for an instruction. This is [`call_native`](Self::call_native) for its most frequent case.
+    #[inline]
+    fn call_plain(
+        &mut self,
+        host: &mut dyn Host,
+        name: &'static str,
+        run: Run,
+        at: usize,
+        count: usize,
+        wanted: u8,
+    ) -> Result<(), Error> {
+        let mut call = Call { machine: self, name, first: at + 1, count, results: 0, paused: None };
+        let result = run(&mut call);
+        let Call { results, paused, .. } = call;
+        self.shared.meter.count(NATIVE_STEPS + count + results);
+        result?;
+        if let Some(task) = paused {
+            return self.wait(
+                host,
+                Box::new(Paused { task, at, count, then: Then::Store { to: at, count: wanted } }),
+            );
+        }
+        self.store(at + 1 + count, results, at, wanted);
+        Ok(())
     }
 
     /// Returns the position of a function, and the number of its arguments.
+    #[inline]
     fn called(&self, at: u8, arguments: u8) -> (usize, usize) {
-        let at = self.thread.frame.base + usize::from(at);
+        let at = self.thread.frame().base + usize::from(at);
         (at, if arguments == ALL { self.top - at - 1 } else { arguments.into() })
     }
 
@@ -57,16 +96,17 @@ impl Machine {
         // Functions of this crate are no replacement: errors show the line of their caller.
         let closure = match &self.thread.stack[at] {
             Value::Function(closure) if !closure.proto.source.is_empty() => closure,
-            _ => return self.call(host, at, count, Then::Store { to: at, count: ALL }),
+            _ => return self.call_stored(host, at, count, ALL),
         };
-        let (closure, to) = (Rc::clone(closure), self.thread.frame.base - 1);
-        self.meter.count(count / 4);
-        (0..=count).for_each(|index| self.thread.stack[to + index] = self.thread.stack[at + index].take());
-        let then = self.thread.leave().map_or(Then::End, |frame| frame.then);
+        let (closure, to) = (Rc::clone(closure), self.thread.frame().begin());
+        self.shared.meter.count(count / 4);
+        (0..count).for_each(|index| self.thread.shift(at + 1 + index, to + 1 + index));
+        let then = self.thread.leave().unwrap_or(Then::End);
         self.enter(closure, to, count, then)
     }
 
     /// Begins a call of a function of Lua. Its arguments become its first registers.
+    #[inline(always)]
     pub(super) fn enter(
         &mut self,
         closure: Rc<Closure>,
@@ -74,24 +114,30 @@ impl Machine {
         count: usize,
         then: Then,
     ) -> Result<(), Error> {
-        let (base, parameters) = (at + 1, usize::from(closure.proto.parameters));
-        let has_varargs = closure.proto.has_varargs;
-        let frame = Frame::new(closure, base, then);
-        let thread = &mut self.thread;
-        if thread.callers.len() >= CALLS || frame.end() > STACK {
+        let parameters = usize::from(closure.proto.parameters);
+        let rest = if count == parameters { 0 } else { self.adjust(at, count, &closure.proto) };
+        let base = at + 1 + if rest > 0 { count } else { 0 };
+        let end = base + usize::from(closure.proto.registers);
+        if self.thread.frames.len() > CALLS || end > STACK {
             return Err(self.fault("stack overflow"));
         }
-        if thread.stack.len() < frame.end() {
-            thread.stack.resize(frame.end(), Value::Nil);
+        if self.thread.stack.len() < end {
+            self.thread.grow(end);
         }
-        thread.callers.push(std::mem::replace(&mut thread.frame, frame));
-        if count < parameters {
-            thread.stack[base + count..base + parameters].fill(Value::Nil);
-        } else if has_varargs && count > parameters {
-            thread.frame.rest = thread.stack[base + parameters..base + count].to_vec();
-            thread.frame.rest_size = Some(Charge::new(size_of_val(&*thread.frame.rest), &self.meter));
-        }
+        self.thread.push(closure, base, rest, then);
         Ok(())
+    }
+
+    /// Adds missing arguments, or moves the parameters behind the additional ones. Returns the number of those.
+    fn adjust(&mut self, at: usize, count: usize, proto: &Proto) -> usize {
+        let parameters = usize::from(proto.parameters);
+        (count..parameters).for_each(|index| self.thread.write(at + 1 + index, Value::Nil));
+        if count < parameters || !proto.has_varargs {
+            return 0;
+        }
+        self.shared.meter.count(count / 4);
+        (0..parameters).for_each(|index| self.thread.shift(at + 1 + index, at + 1 + count + index));
+        count - parameters
     }
 
     /// Calls any value, with the arguments after it.
@@ -107,19 +153,21 @@ impl Machine {
                 Value::Native(native) => *native,
                 Value::Function(closure) => return self.enter(Rc::clone(closure), at, count, then),
                 other => {
-                    let function = self.event(other, "__call");
+                    let function = self.event(other, Event::Call);
                     if !matches!(function, Value::Function(_) | Value::Native(_)) {
                         let error = self.wrong_operand("call", 0, &other.clone());
                         return self.fail(host, then, error);
                     }
-                    self.meter.count((self.thread.stack.len() - at) / 16);
+                    self.shared.meter.count((self.thread.stack.len() - at) / 16);
                     self.thread.stack.insert(at, function);
                     count += 1;
                     continue;
                 }
             };
             let result = match native.kind {
-                Kind::Plain(_) | Kind::Host(_) => return self.call_native(host, native, at, count, then),
+                Kind::Plain(_) | Kind::Next(_) | Kind::NextIndex(_) | Kind::Host(_) => {
+                    return self.call_native(host, native, at, count, then);
+                }
                 Kind::Resume => return self.resume(host, at, count, then, false),
                 Kind::Wrapped => return self.resume(host, at, count, then, true),
                 Kind::Yield => return self.suspend(host, at, count, then),
@@ -148,7 +196,7 @@ impl Machine {
         let mut call = self.begin_native(native.name, at, count, &then);
         let result = match native.kind {
             Kind::Host(number) => host.call(number, &mut call),
-            Kind::Plain(run) => run(&mut call),
+            Kind::Plain(run) | Kind::Next(run) | Kind::NextIndex(run) => run(&mut call),
             _ => Ok(()),
         };
         let outcome = result.map(|()| (call.results, call.paused));
@@ -156,16 +204,35 @@ impl Machine {
     }
 
     /// Continues the library call that has paused.
-    pub(super) fn continue_native(&mut self, host: &mut dyn Host, paused: Paused) -> Result<(), Error> {
-        let Paused { task, at, count, then } = paused;
-        let mut call = self.begin_native("", at, count, &then);
-        let outcome = call.poll(task).map(|()| (call.results, call.paused));
-        self.end_native(host, (at, count, then), outcome)
+    pub(super) fn continue_native(
+        &mut self,
+        host: &mut dyn Host,
+        mut paused: Box<Paused>,
+    ) -> Result<(), Error> {
+        let mut call = self.begin_native("", paused.at, paused.count, &paused.then);
+        let outcome = call.poll(&mut paused.task).map(|has_ended| has_ended.then_some(call.results));
+        self.hides_place = false;
+        let Some(outcome) = outcome.transpose() else { return self.wait(host, paused) };
+        self.end_native(host, (paused.at, paused.count, paused.then), outcome.map(|results| (results, None)))
+    }
+
+    /// Begins the call that a task has asked for. Without one, the meter is tired, and the task continues after the pause.
+    fn wait(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
+        let (at, mut mailbox) = (paused.at + 1 + paused.count, self.shared.meter.mailbox.borrow_mut());
+        let Some(count) = mailbox.len().checked_sub(1) else {
+            self.paused = Some(paused);
+            return Ok(());
+        };
+        while let Some(value) = mailbox.pop() {
+            self.thread.write(at + mailbox.len(), value);
+        }
+        drop(mailbox);
+        self.call(host, at, count, Then::Task(paused))
     }
 
     #[inline]
     fn begin_native(&mut self, name: &'static str, at: usize, count: usize, then: &Then) -> Call<'_> {
-        self.hides_place = matches!(then, Then::Protected { .. });
+        self.hides_place = matches!(then, Then::Protected(_));
         Call { machine: self, name, first: at + 1, count, results: 0, paused: None }
     }
 
@@ -178,42 +245,47 @@ impl Machine {
         outcome: Result<(usize, Option<Task>), Error>,
     ) -> Result<(), Error> {
         self.hides_place = false;
-        self.meter.count(NATIVE_STEPS + count);
+        self.shared.meter.count(NATIVE_STEPS + count);
         match outcome {
             Ok((results, None)) => {
-                self.meter.count(results);
+                self.shared.meter.count(results);
                 self.finish(host, at + 1 + count, results, then)
             }
-            // The meter is tired, so no instruction runs before the task continues.
-            Ok((_, Some(task))) => {
-                self.paused = Some(Paused { task, at, count, then });
-                Ok(())
-            }
+            Ok((_, Some(task))) => self.wait(host, Box::new(Paused { task, at, count, then })),
             Err(error) => self.fail(host, then, error),
         }
     }
 
     /// Calls a function with arguments that are not on the stack yet.
-    pub(super) fn call_event<const N: usize>(
+    pub(super) fn call_event(
         &mut self,
         host: &mut dyn Host,
         function: Value,
-        arguments: [Value; N],
+        arguments: &mut [Value],
         then: Then,
     ) -> Result<(), Error> {
-        let at = self.thread.frame.end();
-        self.thread.write(at, function);
-        (at + 1..).zip(arguments).for_each(|(at, argument)| self.thread.write(at, argument));
-        self.call(host, at, N, then)
+        let at = self.thread.frame().end();
+        (at + 1..).zip(&mut *arguments).for_each(|(at, argument)| self.thread.write(at, argument.take()));
+        match function {
+            Value::Function(closure) => self.enter(closure, at, arguments.len(), then),
+            other => {
+                self.thread.write(at, other);
+                self.call(host, at, arguments.len(), then)
+            }
+        }
     }
 
+    #[inline(always)]
     pub(super) fn give_back(&mut self, host: &mut dyn Host, at: u8, count: u8) -> Result<(), Error> {
-        let from = self.thread.frame.base + usize::from(at);
+        let Frame { base, to, wanted, .. } = *self.thread.frame();
+        let from = base + usize::from(at);
         let count = if count == ALL { self.top - from } else { count.into() };
-        match self.thread.leave() {
-            Some(frame) => self.finish(host, from, count, frame.then),
-            None => Ok(()),
+        if wanted != OTHER_USE {
+            self.thread.pop();
+            self.store(from, count, to, wanted as u8);
+            return Ok(());
         }
+        self.thread.leave().map_or(Ok(()), |then| self.finish(host, from, count, then))
     }
 
     /// Uses the results of a call.
@@ -231,28 +303,33 @@ impl Machine {
                     return Ok(());
                 }
                 Then::Compare { is } => {
-                    if (count > 0 && self.thread.stack[from].is_true()) != is {
-                        self.thread.frame.skip();
-                    }
+                    self.decide(count > 0 && self.thread.stack[from].is_true(), is);
                     return Ok(());
                 }
                 Then::Concat { to, from: first, count: parts } => {
-                    let at = self.thread.frame.base + usize::from(first + parts - 1);
+                    let at = self.thread.frame().base + usize::from(first + parts - 1);
                     self.store(from, count, at, 1);
                     return self.concat(host, to, first, parts);
                 }
                 Then::Ignore => return Ok(()),
-                Then::Protected { then: inner, .. } => {
+                Then::Task(paused) => {
+                    let result = if count > 0 { self.thread.stack[from].take() } else { Value::Nil };
+                    self.shared.meter.mailbox.borrow_mut().push(result);
+                    self.paused = Some(paused);
+                    return Ok(());
+                }
+                Then::Protected(protection) => {
                     from -= 1;
                     count += 1;
-                    self.thread.write(from, Value::Bool(true));
-                    then = *inner;
+                    self.thread.write(from, Value::True);
+                    then = protection.then;
                 }
-                Then::Handled { at, then: inner } => {
+                Then::Handled(protection) => {
+                    let at = protection.at;
                     let value = if count > 0 { self.thread.stack[from].take() } else { Value::Nil };
-                    self.thread.write(at, Value::Bool(false));
+                    self.thread.write(at, Value::False);
                     self.thread.write(at + 1, value);
-                    (from, count, then) = (at, 2, *inner);
+                    (from, count, then) = (at, 2, protection.then);
                 }
                 Then::End => return self.end(host, from, count),
             }
@@ -260,11 +337,20 @@ impl Machine {
     }
 
     /// Moves results down to their place.
-    #[inline]
+    #[inline(always)]
     fn store(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
+        if count == 1 && (wanted == 1 || wanted == ALL) {
+            self.thread.shift(from, to);
+            self.top = to + 1;
+        } else if wanted > 0 {
+            self.store_many(from, count, to, wanted);
+        }
+    }
+
+    fn store_many(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
         let wanted = if wanted == ALL {
             self.top = to + count;
-            self.meter.count(count / 4);
+            self.shared.meter.count(count / 4);
             count
         } else {
             wanted.into()
@@ -277,17 +363,13 @@ impl Machine {
 
     /// Ends a thread with its results.
     fn end(&mut self, host: &mut dyn Host, from: usize, count: usize) -> Result<(), Error> {
-        let results: Vec<Value> =
-            self.thread.stack.get_mut(from..from + count).into_iter().flatten().map(Value::take).collect();
         let Some(parent) = self.parents.pop() else {
-            self.results = results;
+            self.results.extend(self.thread.stack.iter_mut().skip(from).take(count).map(Value::take));
             self.is_over = true;
             return Ok(());
         };
         parent.child.status.set(Status::Dead);
-        self.thread = parent.thread;
-        self.wake();
-        self.deliver(host, parent.at, results, parent.then, parent.is_wrapped)
+        self.deliver(host, parent, from, count)
     }
 
     /// Marks the coroutine that runs again.
@@ -297,21 +379,31 @@ impl Machine {
         }
     }
 
-    /// Gives values to the call that has resumed a coroutine.
+    /// Returns to the thread that has resumed the coroutine, and gives values to its call.
     fn deliver(
         &mut self,
         host: &mut dyn Host,
-        at: usize,
-        values: Vec<Value>,
-        then: Then,
-        is_wrapped: bool,
+        parent: Parent,
+        from: usize,
+        count: usize,
     ) -> Result<(), Error> {
-        let count = values.len();
-        self.meter.count(count);
-        self.thread.write(at, Value::Bool(true));
-        (at + 1..).zip(values).for_each(|(at, value)| self.thread.write(at, value));
+        let Parent { mut thread, child, at, then, is_wrapped } = parent;
+        self.shared.meter.count(count);
+        thread.write(at, Value::True);
+        self.thread.send(from, count, &mut thread, at + 1);
+        self.switch(&mut thread);
+        if child.status.get() == Status::Suspended {
+            *child.thread.borrow_mut() = Some(thread);
+        }
+        self.wake();
         let skipped = usize::from(is_wrapped);
         self.finish(host, at + skipped, count + 1 - skipped, then)
+    }
+
+    /// Exchanges the thread that runs with another one.
+    fn switch(&mut self, other: &mut Thread) {
+        self.thread.measure();
+        std::mem::swap(&mut self.thread, other);
     }
 
     fn resume(
@@ -330,14 +422,14 @@ impl Machine {
             }
         };
         let thread = child.thread.take().filter(|_| self.parents.len() < COROUTINES);
-        let Some(thread) = thread else {
+        let Some(mut thread) = thread else {
             let state = if child.status.get() == Status::Dead { "dead" } else { "non-suspended" };
             let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
                 let error = self.fault(&text);
                 return self.fail(host, then, error);
             }
-            self.thread.write(at, Value::Bool(false));
+            self.thread.write(at, Value::False);
             let text = self.maker().text(text.as_bytes());
             self.thread.write(at + 1, text);
             return self.finish(host, at, 2, then);
@@ -346,19 +438,15 @@ impl Machine {
             parent.child.status.set(Status::Normal);
         }
         child.status.set(Status::Running);
-        let arguments = self.thread.stack[at + 2..=at + count].to_vec();
-        self.meter.count(count);
-        self.thread.measure();
-        let parent = std::mem::replace(&mut self.thread, thread);
-        self.parents.push(Parent { thread: parent, child, at, then, is_wrapped });
-        let waiting = self.thread.waiting.take();
-        let (at, then) = waiting.unwrap_or((0, Then::End));
-        let count = arguments.len();
-        (at + 1..).zip(arguments).for_each(|(at, argument)| self.thread.write(at, argument));
-        if matches!(then, Then::End) {
-            return self.call(host, at, count, then);
+        self.shared.meter.count(count);
+        let (waiting_at, waiting) = thread.waiting.take().unwrap_or((0, Then::End));
+        self.thread.send(at + 2, count - 1, &mut thread, waiting_at + 1);
+        self.switch(&mut thread);
+        self.parents.push(Parent { thread, child, at, then, is_wrapped });
+        if matches!(waiting, Then::End) {
+            return self.call(host, waiting_at, count - 1, waiting);
         }
-        self.finish(host, at + 1, count, then)
+        self.finish(host, waiting_at + 1, count - 1, waiting)
     }
 
     fn suspend(&mut self, host: &mut dyn Host, at: usize, count: usize, then: Then) -> Result<(), Error> {
@@ -366,28 +454,23 @@ impl Machine {
             let error = Error::new(self.maker().text(b"attempt to yield across metamethod/C-call boundary"));
             return self.fail(host, then, error);
         };
-        let values = self.thread.stack[at + 1..=at + count].to_vec();
         self.thread.waiting = Some((at, then));
-        self.thread.measure();
-        let thread = std::mem::replace(&mut self.thread, parent.thread);
-        *parent.child.thread.borrow_mut() = Some(thread);
         parent.child.status.set(Status::Suspended);
-        self.wake();
-        self.deliver(host, parent.at, values, parent.then, parent.is_wrapped)
+        self.deliver(host, parent, at + 1, count)
     }
 
     /// Creates a coroutine that will call a function of Lua.
     pub(crate) fn new_coroutine(&self, function: Value) -> Value {
-        let mut thread = Thread::new(&self.idle, &self.meter);
+        let mut thread = Thread::new(&self.idle, &self.shared.meter);
         thread.stack.push(function);
         thread.measure();
         let coroutine = Rc::new(Coroutine {
-            thread: RefCell::new(Some(thread)),
+            thread: RefCell::new(Some(Box::new(thread))),
             status: Cell::new(Status::Suspended),
             round: Cell::new(0),
-            size: Charge::new(size_of::<Coroutine>(), &self.meter),
+            size: Charge::new(size_of::<Coroutine>() + size_of::<Thread>(), &self.shared.meter),
         });
-        self.meter.add_coroutine(&coroutine);
+        self.shared.meter.add_coroutine(&coroutine);
         Value::Thread(coroutine)
     }
 
@@ -400,7 +483,7 @@ impl Machine {
         if count == 0 {
             self.thread.write(at + 1, Value::Nil);
         }
-        let then = Then::Protected { at, handler: Value::Nil, then: Box::new(then) };
+        let then = Then::Protected(Box::new(Protection { at, handler: Value::Nil, then }));
         (at + 1, count.saturating_sub(1), then)
     }
 
@@ -409,7 +492,7 @@ impl Machine {
             return Err((then, self.fault_at(b"bad argument #2 to 'xpcall' (value expected)", 0)));
         }
         let handler = self.thread.stack[at + 2].clone();
-        Ok(Some((at + 1, 0, Then::Protected { at, handler, then: Box::new(then) })))
+        Ok(Some((at + 1, 0, Then::Protected(Box::new(Protection { at, handler, then })))))
     }
 
     /// Prepares `tostring`, which can call a metamethod.
@@ -424,14 +507,17 @@ impl Machine {
             return Ok(Err((then, self.fault_at(b"bad argument #1 to 'tostring' (value expected)", 0))));
         }
         let value = self.thread.stack[at + 1].clone();
-        let function = self.event(&value, "__tostring");
+        let function = self.event(&value, Event::ToString);
         if function.is_nil() {
             let text = match value {
                 Value::Text(_) => value,
-                other => {
-                    self.meter.count(steps_to_show(&other));
-                    self.maker().text(other.to_string().as_bytes())
+                Value::Number(_) => {
+                    self.shared.meter.count(steps_to_show(&value));
+                    let mut digits = self.shared.meter.buffer();
+                    value.write_to(&mut digits);
+                    Value::Text(Text::from_vec(digits, &self.shared.meter))
                 }
+                other => self.maker().text(other.to_string().as_bytes()),
             };
             self.thread.write(at, text);
             return self.finish(host, at, 1, then).map(|()| Ok(None));

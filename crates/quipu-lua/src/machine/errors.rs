@@ -4,8 +4,9 @@ use std::fmt;
 use std::rc::Rc;
 
 use super::{Host, Machine};
-use crate::thread::Then;
-use crate::value::{Status, Text, Value};
+use crate::text::Text;
+use crate::thread::{Protection, Then};
+use crate::value::{Status, Value};
 
 /// The steps for the text of an error.
 const ERROR_STEPS: usize = 16;
@@ -83,7 +84,7 @@ impl Value {
 impl Machine {
     /// Returns the error of an instruction, with its position. Functions of this crate have none.
     pub(crate) fn fault(&self, text: &str) -> Error {
-        if self.thread.frame.closure.proto.source.is_empty() {
+        if self.thread.frame().closure.proto.source.is_empty() {
             return Error::new(self.maker().text(text.as_bytes()));
         }
         self.fault_at(text.as_bytes(), 0)
@@ -91,21 +92,21 @@ impl Machine {
 
     /// Returns true if the latest instruction calls a method.
     pub(crate) fn is_method(&self) -> bool {
-        let frame = &self.thread.frame;
+        let frame = self.thread.frame();
         frame.closure.proto.name(frame.pc.saturating_sub(1), 0).starts_with("method")
     }
 
     /// Returns an error with the position of a function of the program: the innermost one, or one of its callers.
     pub(crate) fn fault_at(&self, text: &[u8], level: usize) -> Error {
-        self.meter.count(ERROR_STEPS + self.thread.callers.len() / 4);
+        self.shared.meter.count(ERROR_STEPS + self.thread.frames.len() / 4);
         let place = self.thread.place(level).filter(|_| !self.hides_place);
         let place = place.map(|(source, line)| format!("{source}:{line}: ")).unwrap_or_default();
-        Error::new(Value::Text(Text::new(&[place.as_bytes(), text].concat(), &self.meter)))
+        Error::new(Value::Text(Text::new(&[place.as_bytes(), text].concat(), &self.shared.meter)))
     }
 
     /// Returns the error about an operand of the latest instruction.
     pub(super) fn wrong_operand(&self, action: &str, operand: u8, value: &Value) -> Error {
-        let frame = &self.thread.frame;
+        let frame = self.thread.frame();
         let name = frame.closure.proto.name(frame.pc.saturating_sub(1), operand);
         let kind = value.type_name();
         if name.is_empty() {
@@ -117,12 +118,12 @@ impl Machine {
     /// Ends calls up to the innermost `pcall`. Fails if there is none.
     pub(super) fn recover(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
         if error.0.place.is_none() {
-            self.meter.count(self.thread.callers.len() / 4);
+            self.shared.meter.count(self.thread.frames.len() / 4);
             error.0.place = self.thread.place(0).map(|(source, line)| (Rc::clone(source), line));
         }
         while error.0.end.is_none() && !self.is_over {
-            let Some(frame) = self.thread.leave() else { break };
-            match self.fail(host, frame.then, error) {
+            let Some(then) = self.thread.leave() else { break };
+            match self.fail(host, then, error) {
                 Ok(()) => return Ok(()),
                 Err(same) => error = same,
             }
@@ -137,15 +138,17 @@ impl Machine {
             return Err(error);
         }
         match then {
-            Then::Protected { at, handler: Value::Nil, then } | Then::Handled { at, then } => {
-                self.thread.write(at, Value::Bool(false));
-                self.thread.write(at + 1, error.0.value.shown_by_pcall());
-                self.finish(host, at, 2, *then)
-            }
-            Then::Protected { at, handler, then } => {
-                self.thread.write(at + 1, handler);
+            Then::Protected(mut protection) if !protection.handler.is_nil() => {
+                let at = protection.at;
+                self.thread.write(at + 1, protection.handler.take());
                 self.thread.write(at + 2, error.0.value);
-                self.call(host, at + 1, 1, Then::Handled { at, then })
+                self.call(host, at + 1, 1, Then::Handled(protection))
+            }
+            Then::Protected(protection) | Then::Handled(protection) => {
+                let Protection { at, then, .. } = *protection;
+                self.thread.write(at, Value::False);
+                self.thread.write(at + 1, error.0.value.shown_by_pcall());
+                self.finish(host, at, 2, then)
             }
             Then::End => {
                 let Some(parent) = self.parents.pop() else {
@@ -153,7 +156,7 @@ impl Machine {
                     return Err(error);
                 };
                 parent.child.status.set(Status::Dead);
-                self.thread = parent.thread;
+                self.thread = *parent.thread;
                 self.wake();
                 if parent.is_wrapped {
                     // The text gets the position of the caller too.
@@ -162,11 +165,15 @@ impl Machine {
                     }
                     return self.fail(host, parent.then, error);
                 }
-                self.thread.write(parent.at, Value::Bool(false));
+                self.thread.write(parent.at, Value::False);
                 self.thread.write(parent.at + 1, error.0.value);
                 self.finish(host, parent.at, 2, parent.then)
             }
-            Then::Store { .. } | Then::Compare { .. } | Then::Concat { .. } | Then::Ignore => Err(error),
+            Then::Store { .. }
+            | Then::Compare { .. }
+            | Then::Concat { .. }
+            | Then::Ignore
+            | Then::Task(_) => Err(error),
         }
     }
 }

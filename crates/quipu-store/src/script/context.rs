@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use quipu_lua::{Call, Error, Host, Value, general};
+use quipu_lua::{Call, Error, Host, Value, write_number};
 use smallvec::SmallVec;
 
 use super::host_commands::{IN_SCRIPTS, PUBLISH, SPUBLISH, WRONG_NUMBER};
@@ -12,6 +12,7 @@ use super::registry::Registry;
 use super::replies::LuaReply;
 use super::{Caller, Gauges};
 use crate::command::CommandSpec;
+use crate::command::flag::FAST;
 use crate::database::RESERVED;
 use crate::protocol::Output;
 use crate::store::scripts::ScriptFlags;
@@ -31,6 +32,9 @@ const FRACTION: usize = 1024;
 
 /// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
 const MAX_SLICE: Duration = Duration::from_millis(20);
+
+/// Maximum number of commands with the flag `fast` between two reads of the clock.
+const MAX_UNTIMED: u32 = 8;
 
 /// Maximum memory that the commands of a script may add, as a multiple of the memory that it may use itself.
 const MAX_GROWTH: usize = 4;
@@ -71,6 +75,8 @@ pub(super) struct Context<'a> {
     gauges: Option<Gauges>,
     /// The time at which this part began.
     begin: Duration,
+    /// The commands since the clock was last read. One that can be slow counts as [`MAX_UNTIMED`].
+    untimed: u32,
     is_overdue: bool,
 }
 
@@ -84,6 +90,9 @@ impl Host for Context<'_> {
             (Function::SetRepl, _) => return self.set_repl(call),
             (Function::CheckAcl, _) => return self.check_acl(call),
             (Function::Log, _) => return self.log(call),
+            (Function::Clock, _) => {
+                call.give(self.gauges.map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()))
+            }
             (_, None) => return Err(coded_error(call, NOT_LOADING)),
             (Function::Register, Some(registry)) => return registry.register(call),
             (Function::Open, Some(registry)) => registry.open(call),
@@ -99,22 +108,22 @@ impl Host for Context<'_> {
 
 impl<'a> Context<'a> {
     pub(super) fn new(caller: &'a mut dyn Caller, state: &'a mut ScriptState, begin: Duration) -> Self {
-        Self { gauges: caller.gauges(), caller, state, begin, is_overdue: false }
+        Self { gauges: caller.gauges(), caller, state, begin, untimed: 0, is_overdue: false }
     }
 
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
         let mut reply = LuaReply::new(call.maker(), self.state.is_resp3);
-        match args(call) {
-            Ok(args) => {
-                let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
-                self.execute(&args, call.maker().limit(), &mut reply)?;
-            }
+        match with_args(call, |args| self.execute(args, call.maker().limit(), &mut reply)) {
+            Ok(result) => result?,
             Err(error) => reply.error(error),
         }
-        if self.gauges.is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE) {
-            self.is_overdue = true;
-            call.interrupt();
+        if self.untimed >= MAX_UNTIMED {
+            self.untimed = 0;
+            if self.gauges.is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE) {
+                self.is_overdue = true;
+                call.interrupt();
+            }
         }
         let is_error = reply.is_error;
         let value = reply.take().ok_or_else(Error::out_of_memory)?;
@@ -128,6 +137,7 @@ impl<'a> Context<'a> {
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
         let command = CommandSpec::find(args);
+        self.untimed += if command.is_some_and(|command| command.has(FAST)) { 1 } else { MAX_UNTIMED };
         let publishes = command.is_none() && (PUBLISH.is_called_by(args) || SPUBLISH.is_called_by(args));
         let max = self.caller.store().scripts.max_memory().unwrap_or(usize::MAX);
         let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
@@ -212,10 +222,10 @@ impl<'a> Context<'a> {
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        let args = args(call).map_err(|error| coded_error(call, error))?;
-        let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
+        let verdict =
+            with_args(call, |args| self.caller.allows(args)).map_err(|error| coded_error(call, error))?;
         let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
-        let is_allowed = self.caller.allows(&args).ok_or_else(unknown)?;
+        let is_allowed = verdict.ok_or_else(unknown)?;
         call.give(is_allowed);
         Ok(())
     }
@@ -258,34 +268,36 @@ fn integer(value: &Value) -> i64 {
     value.to_number().map_or(0, quipu_lua::to_integer)
 }
 
-/// Returns the arguments as texts, and counts the work of a command with them.
-fn args(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
+/// Passes the arguments to a function as bytes, and counts the work of a command with them.
+fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, &'static str> {
     call.spend(COMMAND + ARG_OVERHEAD * call.len());
     if call.is_empty() {
         return Err("ERR Please specify at least one argument for this redis lib call");
     }
-    let arg = |index| match call.get(index) {
-        Value::Text(text) => Ok(Value::Text(text.clone())),
-        Value::Number(number) => {
-            call.spend(if number.fract() == 0.0 { 0 } else { FRACTION });
-            // Fewer digits would lose a part of the number.
-            Ok(call.maker().text(general(*number, 17, false).as_bytes()))
-        }
-        _ => Err("ERR Lua redis lib command arguments must be strings or integers"),
-    };
-    let args: SmallVec<[Value; 8]> = (0..call.len()).map(arg).collect::<Result<_, _>>()?;
+    let values = (0..call.len()).map(|index| call.get(index));
+    // The digits of all numbers, with a space after each.
+    let mut digits = Vec::new();
+    for number in values.clone().filter_map(Value::number) {
+        call.spend(if number.fract() == 0.0 { 0 } else { FRACTION });
+        digits.reserve(32);
+        // Fewer digits would lose a part of the number.
+        write_number(number, 17, &mut digits);
+        digits.push(b' ');
+    }
+    let mut numbers = digits.split(|byte| *byte == b' ');
+    let mut args = SmallVec::<[&[u8]; 16]>::new();
+    for value in values {
+        args.push(match value {
+            Value::Text(text) => text.bytes(),
+            Value::Number(_) => numbers.next().unwrap_or_default(),
+            _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
+        });
+    }
     // A text counts once for the script's memory, however often it is passed.
-    let size = args.iter().fold(0_usize, |size, arg| size.saturating_add(bytes(arg).len()));
+    let size = args.iter().fold(0_usize, |size, arg| size.saturating_add(arg.len()));
     if size > call.maker().limit() {
         return Err("ERR the arguments of this command are larger than the memory limit of scripts");
     }
     call.spend(size);
-    Ok(args)
-}
-
-fn bytes(arg: &Value) -> &[u8] {
-    match arg {
-        Value::Text(text) => text.bytes(),
-        _ => &[],
-    }
+    Ok(run(&args))
 }

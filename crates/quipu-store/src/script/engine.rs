@@ -69,7 +69,7 @@ impl std::ops::DerefMut for Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         if let Some(mut inner) = self.inner.take() {
-            inner.names.iter().for_each(|name| inner.machine.globals().set(name.clone(), Value::Nil));
+            inner.names.iter().for_each(|name| inner.machine.globals().set(name, Value::Nil));
             inner.machine.stop();
             IDLE.set(Some(inner));
         }
@@ -82,7 +82,7 @@ impl Lease {
         let inner = IDLE.take().unwrap_or_else(|| {
             let mut machine = Machine::new(rng.u64(..));
             let redis = library::install(&mut machine);
-            let names = [b"KEYS", b"ARGV"].map(|name| machine.maker().text(name));
+            let names = ["KEYS", "ARGV"].map(|name| machine.name(name));
             let launcher = machine.compile(LAUNCHER, "").expect("the launcher is valid");
             Box::new(Interpreter { machine, programs: BTreeMap::new(), launcher, names, redis })
         });
@@ -130,7 +130,7 @@ impl Interpreter {
             for arg in args {
                 table.push(maker.text(arg));
             }
-            self.machine.globals().set(name.clone(), Value::Table(table));
+            self.machine.globals().set(name, Value::Table(table));
         }
     }
 

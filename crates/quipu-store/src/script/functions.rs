@@ -135,7 +135,7 @@ fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
 fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> {
     let mut engine = Lease::take(&mut store.rng);
     engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
-    let mut script = Script::new(engine, String::new(), ScriptFlags::default(), true)?;
+    let mut script = Script::new(engine, &[], ScriptFlags::default(), true)?;
     script.state.registry = Some(script.engine.registry());
     let error = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO) {
         Ok(true) => {
@@ -208,7 +208,8 @@ impl Script {
         let (function, hash, library) = found.ok_or("ERR Function not found")?;
         let mut engine = Lease::take(&mut store.rng);
         engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
-        let mut script = Self::new(engine, function.name, ScriptFlags(Some(function.flags)), is_read_only)?;
+        let mut script =
+            Self::new(engine, function.name.as_bytes(), ScriptFlags(Some(function.flags)), is_read_only)?;
         script.state.registry = Some(script.engine.registry());
         Ok(script)
     }

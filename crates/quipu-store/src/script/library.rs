@@ -1,4 +1,4 @@
-//! The table `redis` that scripts see.
+//! The tables `redis` and `os` that scripts see.
 
 use quipu_lua::{Call, Error, Machine, Native, Value};
 
@@ -21,6 +21,7 @@ pub(super) enum Function {
     SetRepl,
     CheckAcl,
     Log,
+    Clock,
     Register,
     Open,
     Close,
@@ -28,9 +29,9 @@ pub(super) enum Function {
 
 impl Function {
     /// All functions by their number.
-    pub(super) const ALL: [Self; 9] = {
-        use Function::{Call, CheckAcl, Close, Log, Open, Pcall, Register, SetRepl, SetResp};
-        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Register, Open, Close]
+    pub(super) const ALL: [Self; 10] = {
+        use Function::{Call, CheckAcl, Clock, Close, Log, Open, Pcall, Register, SetRepl, SetResp};
+        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Clock, Register, Open, Close]
     };
 
     const fn named(self, name: &'static str) -> Native {
@@ -43,6 +44,9 @@ pub(super) static HIDDEN: [Native; 2] = [Function::Open.named("open"), Function:
 
 /// The function that only libraries see.
 static REGISTER_FUNCTION: Native = Function::Register.named("register_function");
+
+/// The only function of `os`, as in Redis.
+static CLOCK: Native = Function::Clock.named("clock");
 
 static FUNCTIONS: &[Native] = &[
     Function::Call.named("call"),
@@ -89,14 +93,14 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
     Err(call.error(&format!("Script attempted to access nonexistent global variable '{name}'")))
 });
 
-/// Adds `redis` to the global variables, and prevents changes of all tables that scripts share. Returns the
+/// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share. Returns the
 /// name `redis`, its value, and its value for libraries.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
     let maker = machine.maker();
     let redis = maker.table(0, FUNCTIONS.len());
     for function in FUNCTIONS {
-        redis.set(maker.text(function.name.as_bytes()), Value::Native(function));
+        redis.set(&machine.name(function.name), Value::Native(function));
     }
     let numbers = [
         ("LOG_DEBUG", 0.0),
@@ -111,24 +115,27 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
         ("REDIS_VERSION_NUM", 459_776.0),
     ];
     for (name, number) in numbers {
-        redis.set(maker.text(name.as_bytes()), Value::Number(number));
+        redis.set(&machine.name(name), Value::from(number));
     }
-    redis.set(maker.text(b"REDIS_VERSION"), maker.text(b"7.4.0"));
+    redis.set(&maker.text(b"REDIS_VERSION"), maker.text(b"7.4.0"));
     let meta = maker.table(0, 1);
-    meta.set(maker.text(b"__index"), Value::Native(&UNKNOWN_GLOBAL));
+    meta.set(&machine.name("__index"), Value::Native(&UNKNOWN_GLOBAL));
     globals.set_meta(Some(meta.clone()));
     let shown = maker.table(0, 8);
     for (name, value) in redis.entries() {
         let is_shown =
             |name: &[u8]| name == b"log" || name.starts_with(b"LOG_") || name.starts_with(b"REDIS_");
         if name.to_bytes().is_some_and(|name| is_shown(&name)) {
-            shown.set(name, value);
+            shown.set(&name, value);
         }
     }
-    shown.set(maker.text(REGISTER_FUNCTION.name.as_bytes()), Value::Native(&REGISTER_FUNCTION));
+    shown.set(&maker.text(REGISTER_FUNCTION.name.as_bytes()), Value::Native(&REGISTER_FUNCTION));
     shown.set_meta(Some(meta.clone()));
-    let name = maker.text(b"redis");
-    globals.set(name.clone(), Value::Table(redis.clone()));
+    let name = machine.name("redis");
+    globals.set(&name, Value::Table(redis.clone()));
+    let os = maker.table(0, 1);
+    os.set(&machine.name(CLOCK.name), Value::Native(&CLOCK));
+    globals.set(&machine.name("os"), Value::Table(os));
     let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
     let own = [&meta, globals, machine.strings(), &shown];
     own.into_iter().chain(libraries.iter().filter_map(Value::table)).for_each(quipu_lua::Table::fix);

@@ -23,6 +23,7 @@ mod replies;
 use std::time::Duration;
 
 use quipu_lua::Progress;
+use smallvec::SmallVec;
 
 use crate::command::CommandSpec;
 use crate::database::Database;
@@ -59,7 +60,7 @@ const TOO_LONG: &str = "the script runs too long for a transaction, or for anoth
 /// Maximum number of bytes that a script may use.
 const MEMORY: usize = 64 << 20;
 
-/// The host's measures for the budgets of scripts. They decide only when a script pauses or is stopped.
+/// The host's measures for the budgets of scripts. They decide when a script pauses or is stopped.
 #[derive(Clone, Copy, Debug)]
 pub struct Gauges {
     /// Returns the time since any fixed moment.
@@ -139,7 +140,7 @@ impl Caller for DirectCaller<'_> {
 pub struct Script {
     engine: Lease,
     /// The hash of the script, or the name of the function.
-    name: String,
+    name: SmallVec<[u8; size_of::<Hash>()]>,
     state: ScriptState,
     /// The time that its parts have taken.
     time: Duration,
@@ -162,8 +163,8 @@ impl Script {
 
     /// Makes a script known as `EVAL` does, for a call that runs at another site. Ignores an invalid script.
     pub fn remember(store: &mut Store, text: &[u8]) {
-        let hash = hash(text);
-        if store.scripts.text(&hash).is_none()
+        if store.scripts.cache.hash_of(text).is_none()
+            && let hash = hash(text)
             && Lease::take(&mut store.rng).program(&hash, text, false).is_ok()
         {
             store.scripts.cache.add(hash, text);
@@ -202,6 +203,8 @@ impl Script {
         let (hash, (program, flags)) = if source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
             (hash, engine.program(&hash, text, false)?)
+        } else if let Some(hash) = store.scripts.cache.hash_of(script) {
+            (hash, engine.program(&hash, script, false)?)
         } else {
             let hash = hash(script);
             let compiled = engine.program(&hash, script, false)?;
@@ -209,15 +212,20 @@ impl Script {
             (hash, compiled)
         };
         engine.begin(&program, keys, rest, store.rng.u64(..));
-        Self::new(engine, String::from_utf8_lossy(&hash).into_owned(), flags, is_read_only)
+        Self::new(engine, &hash, flags, is_read_only)
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
-    fn new(engine: Lease, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
+    fn new(engine: Lease, name: &[u8], flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
         if is_read_only && flags.is_writer() {
             return Err("ERR Can not execute a script with write flag using *_ro command.".into());
         }
-        Ok(Self { engine, name, state: ScriptState::new(flags, is_read_only), time: Duration::ZERO })
+        Ok(Self {
+            engine,
+            name: SmallVec::from_slice(name),
+            state: ScriptState::new(flags, is_read_only),
+            time: Duration::ZERO,
+        })
     }
 
     /// Runs the script for a number of steps. Returns true if it has ended. `now` is the host's time.
@@ -259,7 +267,7 @@ impl Script {
             Ok(false) if self.is_within(STEPS, MAX_TIME) => return false,
             Ok(false) => self.stop("the script runs too long and was stopped", out),
             Ok(true) => {}
-            Err(error) => out.error(&library::uncaught_text(&error, &self.name)),
+            Err(error) => out.error(&library::uncaught_text(&error, self.name())),
         }
         true
     }
@@ -285,13 +293,17 @@ impl Script {
     /// Ends the script with an error as its reply. Its changes stay.
     pub fn stop(&mut self, reason: &str, out: &mut dyn Output) {
         let place = self.engine.machine.place();
-        out.error(&format!("ERR {reason} script: {}{place}", self.name));
+        out.error(&format!("ERR {reason} script: {}{place}", self.name()));
         self.engine.machine.stop();
     }
 
     /// Returns the name of the function that runs, if it is one of a library.
     pub fn function(&self) -> Option<&str> {
-        self.state.registry.as_ref().map(|_| &*self.name)
+        self.state.registry.as_ref().map(|_| self.name())
+    }
+
+    fn name(&self) -> &str {
+        str::from_utf8(&self.name).unwrap_or_default()
     }
 
     /// Returns true if the script has called a command that writes.

@@ -50,9 +50,9 @@ impl Registry {
 
     /// Begins a library. Gives the table that will have its functions.
     pub(super) fn open(&mut self, call: &mut Call<'_>) {
-        self.args.iter().for_each(|name| self.globals.set(name.clone(), Value::Nil));
+        self.args.iter().for_each(|name| self.globals.set(name, Value::Nil));
         let [name, _, shown] = self.redis.clone();
-        self.globals.set(name, shown);
+        self.globals.set(&name, shown);
         let callbacks = call.maker().table(0, 1);
         self.callbacks = Some(callbacks.clone());
         call.give(callbacks);
@@ -61,7 +61,7 @@ impl Registry {
     /// Ends the library. Its functions see what scripts see.
     pub(super) fn close(&mut self) {
         let [name, redis, _] = self.redis.clone();
-        self.globals.set(name, redis);
+        self.globals.set(&name, redis);
         self.callbacks = None;
     }
 
@@ -97,7 +97,7 @@ impl Registry {
         if !self.names.insert(function.name.to_ascii_lowercase()) {
             return Err(fail("Function already exists in the library"));
         }
-        callbacks.set(call.maker().text(function.name.as_bytes()), callback);
+        callbacks.set(&call.maker().text(function.name.as_bytes()), callback);
         self.functions.push(function);
         self.bytes += bytes;
         Ok(())

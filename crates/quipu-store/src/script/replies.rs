@@ -71,8 +71,8 @@ impl LuaReply {
         while let Some(open) = self.open.last_mut() {
             match (open.kind, open.key.take()) {
                 (TableKind::List, _) => open.table.push(value),
-                (TableKind::Set, _) => open.table.set(value, Value::Bool(true)),
-                (TableKind::Map, Some(key)) => open.table.set(key, value),
+                (TableKind::Set, _) => open.table.set(&value, Value::True),
+                (TableKind::Map, Some(key)) => open.table.set(&key, value),
                 (TableKind::Map, None) => open.key = Some(value),
             }
             open.missing -= 1;
@@ -115,7 +115,7 @@ impl LuaReply {
 
 fn field(maker: &Maker, name: &[u8], value: Value) -> Value {
     let table = maker.table(0, 1);
-    table.set(maker.text(name), value);
+    table.set(&maker.text(name), value);
     Value::Table(table)
 }
 
@@ -139,7 +139,7 @@ impl Output for LuaReply {
     }
 
     fn integer(&mut self, value: i64) {
-        self.push(Value::Number(value as f64));
+        self.push(Value::from(value as f64));
     }
 
     fn bulk(&mut self, value: &[u8]) {
@@ -149,12 +149,12 @@ impl Output for LuaReply {
     }
 
     fn number(&mut self, text: &str) {
-        let number = || field(&self.maker, b"double", Value::Number(text.parse().unwrap_or(0.0)));
+        let number = || field(&self.maker, b"double", Value::from(text.parse().unwrap_or(0.0)));
         self.push(if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) });
     }
 
     fn null(&mut self) {
-        self.push(if self.is_resp3 { Value::Nil } else { Value::Bool(false) });
+        self.push(if self.is_resp3 { Value::Nil } else { Value::False });
     }
 
     fn null_array(&mut self) {
@@ -217,13 +217,17 @@ enum TableReply {
 
 impl TableReply {
     fn of(table: &Table) -> Self {
+        if table.slots() == table.len() {
+            // The table has no fields.
+            return Self::List;
+        }
         let text = |table: &Table, name: &[u8]| match table.get_text(name) {
             Value::Text(text) => Some(text),
             _ => None,
         };
         let inner = |name: &[u8]| table.get_text(name).table().cloned();
         let double = || match table.get_text(b"double") {
-            Value::Number(number) => Some(Self::Double(number)),
+            Value::Number(number) => Some(Self::Double(number.get())),
             _ => None,
         };
         let verbatim = |fields| {
@@ -291,9 +295,10 @@ impl Types {
     fn write(self, value: &Value, out: &mut dyn Output, depth: usize) {
         match value {
             Value::Text(text) => out.bulk(text.bytes()),
-            Value::Number(number) => out.integer(to_integer(*number)),
-            Value::Bool(value) if self.is_resp3 && self.are_all_known => out.boolean(*value),
-            Value::Bool(value) if self.is_resp3 || *value => out.integer((*value).into()),
+            Value::Number(number) => out.integer(to_integer(number.get())),
+            Value::False | Value::True if self.is_resp3 && self.are_all_known => out.boolean(value.is_true()),
+            Value::False if self.is_resp3 => out.integer(0),
+            Value::True => out.integer(1),
             Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
             Value::Table(table) => self.write_table(table, out, depth + 1),
             _ => out.null(),

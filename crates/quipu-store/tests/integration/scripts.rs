@@ -250,7 +250,7 @@ impl Caller for Slow {
 fn slow_commands_pause_and_stop_a_script() {
     let mut host = Slow(store());
     let command = CommandSpec::find(&[b"eval"]).unwrap();
-    let endless = b"while true do redis.call('incr', 'n') end";
+    let endless = b"while true do redis.call('incr', 'n') redis.call('keys', '*') end";
     let mut script = Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap();
     let mut replies = Replies::default();
     assert!(!script.run(&mut host, &mut replies));
@@ -258,6 +258,25 @@ fn slow_commands_pause_and_stop_a_script() {
     script.run_at_once(&mut host, &mut replies);
     assert!(show(&replies.take()[0]).contains("runs too long"));
     assert!(matches!(run(&mut host.0, &[b"INCR", b"n"]), Reply::Integer(..100)));
+}
+
+#[test]
+fn fast_commands_are_timed_in_groups() {
+    let mut host = Slow(store());
+    let command = CommandSpec::find(&[b"eval"]).unwrap();
+    let endless = b"while true do redis.call('incr', 'n') end";
+    let mut script = Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap();
+    assert!(!script.run(&mut host, &mut Replies::default()));
+    assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"8\"");
+}
+
+#[test]
+fn os_clock_reads_the_clock_of_the_host() {
+    let (mut host, mut replies) = (Slow(store()), Replies::default());
+    let command = CommandSpec::find(&[b"eval"]).unwrap();
+    let text = b"local before = os.clock() return os.clock() - before > 0.09";
+    Script::begin(&mut host.0, command, &[text, b"0"]).unwrap().run_at_once(&mut host, &mut replies);
+    assert_eq!(show(&replies.take()[0]), "1");
 }
 
 #[test]

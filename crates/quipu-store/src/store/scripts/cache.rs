@@ -1,6 +1,7 @@
 //! The texts of the scripts that `EVALSHA` can run.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use super::Hash;
 use crate::protocol::ErrorReply;
@@ -22,7 +23,9 @@ const FULL: &str = "OOM the script cache is full (64 MB): pass values as argumen
 #[derive(Default)]
 pub(crate) struct Cache {
     /// The texts, and whether `SCRIPT LOAD` has brought them.
-    texts: BTreeMap<Hash, (Box<[u8]>, bool)>,
+    texts: BTreeMap<Hash, (Arc<[u8]>, bool)>,
+    /// The hashes by text. Clients send the same text with each `EVAL`, and finding it is faster than hashing it.
+    hashes: BTreeMap<Arc<[u8]>, Hash>,
     /// The scripts that only `EVAL` has brought, oldest first.
     evaluated: VecDeque<Hash>,
     evaluated_bytes: usize,
@@ -40,7 +43,7 @@ impl Cache {
             return Err(ErrorReply::new(FULL));
         }
         self.loaded_bytes += size;
-        if self.texts.insert(hash, (text.into(), true)).is_some() {
+        if self.insert(hash, text, true) {
             self.evaluated.retain(|other| *other != hash);
             self.evaluated_bytes -= size;
         }
@@ -56,10 +59,25 @@ impl Cache {
         while (self.evaluated.len() >= EVALUATED || self.evaluated_bytes > MAX_EVALUATED_BYTES)
             && let Some(oldest) = self.evaluated.pop_front()
         {
-            self.evaluated_bytes -= self.texts.remove(&oldest).map_or(0, |(text, _)| ENTRY + text.len());
+            if let Some((text, _)) = self.texts.remove(&oldest) {
+                self.evaluated_bytes -= ENTRY + text.len();
+                self.hashes.remove(&text);
+            }
         }
-        self.texts.insert(hash, (text.into(), false));
+        self.insert(hash, text, false);
         self.evaluated.push_back(hash);
+    }
+
+    /// Adds or replaces a script. Returns true if it was known.
+    fn insert(&mut self, hash: Hash, text: &[u8], is_loaded: bool) -> bool {
+        let text = self.texts.get(&hash).map_or_else(|| text.into(), |(known, _)| Arc::clone(known));
+        self.hashes.insert(Arc::clone(&text), hash);
+        self.texts.insert(hash, (text, is_loaded)).is_some()
+    }
+
+    /// Returns the hash of a script that is known.
+    pub(crate) fn hash_of(&self, text: &[u8]) -> Option<Hash> {
+        self.hashes.get(text).copied()
     }
 
     /// Returns the number of scripts, and their bytes.
@@ -77,6 +95,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::scripts::hash;
 
     #[test]
     fn the_cache_has_a_limit_in_bytes() {
@@ -91,5 +110,15 @@ mod tests {
         (20..25).for_each(|number| cache.add(hash(number), &text));
         assert!(cache.find(&hash(4)).is_some() && cache.find(&hash(3)).is_none());
         assert_eq!(cache.texts.len(), 12 + 3);
+    }
+
+    #[test]
+    fn a_script_is_found_by_its_text_until_it_is_evicted() {
+        let mut cache = Cache::default();
+        let texts: Vec<_> = (0..=EVALUATED).map(|number| format!("return {number}").into_bytes()).collect();
+        texts.iter().for_each(|text| cache.add(hash(text), text));
+        assert_eq!(cache.hash_of(&texts[0]), None);
+        assert_eq!(cache.hash_of(&texts[1]), Some(hash(&texts[1])));
+        assert_eq!(cache.hashes.len(), EVALUATED);
     }
 }

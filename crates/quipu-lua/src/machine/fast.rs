@@ -1,0 +1,321 @@
+//! The inner loop: the frequent instructions, for their usual operands.
+//!
+//! The loop borrows the registers, constants and code of the call once, so that they stay in the processor's registers. It
+//! cannot call a function of Rust or raise an error. For those, it leaves the instruction undone and returns it to the machine, which
+//! implements all cases.
+
+use super::operators::{modulo, power};
+use super::{Event, Machine, Shared};
+use crate::code::{CONSTANTS, Op, Proto};
+use crate::native::Kind;
+use crate::thread::Frame;
+use crate::value::{Closure, Value};
+
+/// `None` if an instruction is left to the machine. It has then changed nothing.
+type Done = Option<()>;
+
+/// The innermost call, while its instructions run.
+struct Activation<'a> {
+    registers: &'a mut [Value],
+    closure: &'a Closure,
+    proto: &'a Proto,
+    code: &'a [Op],
+    pc: usize,
+    /// The number of instructions that may still run.
+    fuel: i64,
+    shared: &'a Shared,
+}
+
+impl Machine {
+    /// Runs instructions while there is fuel. Returns the first one that is left to the machine.
+    #[inline(always)]
+    pub(super) fn run_fast(&mut self, fuel: &mut i64) -> Option<Op> {
+        loop {
+            let (frame, stack) = self.thread.frame_and_stack();
+            let (closure, proto) = (&*frame.closure, &*frame.closure.proto);
+            let registers = &mut stack[frame.base..frame.base + usize::from(proto.registers)];
+            let mut call = Activation {
+                registers,
+                closure,
+                proto,
+                code: &proto.code,
+                pc: frame.pc,
+                fuel: *fuel,
+                shared: &self.shared,
+            };
+            call.run();
+            (frame.pc, *fuel) = (call.pc, call.fuel);
+            if call.fuel < 0 {
+                return None;
+            }
+            // The most frequent calls and returns need none of the machine's checks.
+            let Frame { base, to, wanted, .. } = *frame;
+            match call.code[call.pc - 1] {
+                Op::Call { at, arguments, results } => {
+                    if !self.thread.try_call(base + usize::from(at), arguments, results) {
+                        return Some(Op::Call { at, arguments, results });
+                    }
+                }
+                Op::Return { at, count: 1 } if wanted == 1 => {
+                    self.thread.shift(base + usize::from(at), to);
+                    self.thread.pop();
+                }
+                Op::Return { count: 0, .. } if wanted == 0 => self.thread.pop(),
+                ref other => return Some(*other),
+            }
+        }
+    }
+}
+
+impl Activation<'_> {
+    #[inline(always)]
+    fn run(&mut self) -> Done {
+        loop {
+            self.fuel -= 1;
+            if self.fuel < 0 {
+                return Some(());
+            }
+            let op = &self.code[self.pc];
+            self.pc += 1;
+            match *op {
+                Op::Move { to, from } => self.put(to, self.register(from).clone()),
+                Op::Constant { to, index } => self.put(to, self.proto.constants[index as usize].clone()),
+                Op::Nil { to, count } => self.clear(to, count),
+                Op::Bool { to, value } => self.put(to, value.into()),
+                Op::GetCaptured { to, cell } => self.put(to, self.register(cell).content()),
+                Op::SetCaptured { cell, x } => self.register(cell).assign(self.operand(x)),
+                Op::GetOuter { to, index } => {
+                    self.put(to, self.closure.captures[usize::from(index)].content())
+                }
+                Op::SetOuter { index, x } => {
+                    self.closure.captures[usize::from(index)].assign(self.operand(x))
+                }
+                Op::GetGlobal { to, index } => self.get_global(to, index)?,
+                Op::Get { to, x, y } => self.index(to, x, y)?,
+                Op::Set { x, y, z } => self.set(x, y, z)?,
+                Op::Method { to, x, y } => self.method(to, x, y)?,
+                Op::Add { to, x, y } => self.arithmetic(to, x, y, |x, y| x + y)?,
+                Op::Subtract { to, x, y } => self.arithmetic(to, x, y, |x, y| x - y)?,
+                Op::Multiply { to, x, y } => self.arithmetic(to, x, y, |x, y| x * y)?,
+                Op::Divide { to, x, y } => self.arithmetic(to, x, y, |x, y| x / y)?,
+                Op::Modulo { to, x, y } => self.arithmetic(to, x, y, modulo)?,
+                Op::Power { to, x, y } => self.arithmetic(to, x, y, power)?,
+                Op::Negate { to, x } => self.arithmetic(to, x, x, |x, _| -x)?,
+                Op::Not { to, x } => self.put(to, (!self.operand(x).is_true()).into()),
+                Op::Length { to, x } => self.length(to, x)?,
+                Op::Jump { to } => self.pc = to as usize,
+                Op::If { at, is, to } => self.jump_if(self.register(at).is_true() == is, to),
+                Op::Equal { x, y, is } => self.equal(x, y, is)?,
+                Op::Less { x, y, is } => self.decide((self.number(x)? < self.number(y)?) == is),
+                Op::LessEqual { x, y, is } => self.decide((self.number(x)? <= self.number(y)?) == is),
+                Op::ForNext { at, to } => self.for_next(at, to),
+                Op::ForCall { at, results } => self.for_call(at, results)?,
+                Op::ForTest { at, to } => self.for_test(at, to),
+                Op::Call { .. }
+                | Op::Return { .. }
+                | Op::TailCall { .. }
+                | Op::Capture { .. }
+                | Op::SetGlobal { .. }
+                | Op::Concat { .. }
+                | Op::Varargs { .. }
+                | Op::ForBegin { .. }
+                | Op::Table { .. }
+                | Op::Extend { .. }
+                | Op::Function { .. } => return None,
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn register(&self, at: u8) -> &Value {
+        &self.registers[usize::from(at)]
+    }
+
+    /// Returns a register or a constant. The bounds check of the registers also tells the two apart.
+    #[inline(always)]
+    fn operand(&self, x: u16) -> &Value {
+        let x = usize::from(x);
+        if x < self.registers.len() {
+            &self.registers[x]
+        } else {
+            &self.proto.constants[x.wrapping_sub(CONSTANTS.into())]
+        }
+    }
+
+    #[inline(always)]
+    fn number(&self, x: u16) -> Option<f64> {
+        self.operand(x).number()
+    }
+
+    #[inline(always)]
+    fn put(&mut self, to: u8, value: Value) {
+        // Indexing could panic, so the value would first be saved for the unwinder.
+        match self.registers.get_mut(usize::from(to)) {
+            Some(register) => register.set(value),
+            None => value.discard(),
+        }
+    }
+
+    #[inline(always)]
+    fn clear(&mut self, to: u8, count: u8) {
+        for to in to..to + count {
+            self.put(to, Value::Nil);
+        }
+    }
+
+    /// Ends the loop after this instruction if it has worked long, as it can with a long text or a large table.
+    #[inline(always)]
+    fn check_time(&mut self) {
+        if self.shared.meter.is_tired() {
+            self.fuel = 0;
+        }
+    }
+
+    #[inline(always)]
+    fn jump_if(&mut self, condition: bool, to: u32) {
+        if condition {
+            // Keeps this a branch. With a conditional move, the next instruction would wait for the condition.
+            std::hint::cold_path();
+            self.pc = to as usize;
+        }
+    }
+
+    /// Executes or skips the jump that follows a comparison.
+    #[inline(always)]
+    fn decide(&mut self, jumps: bool) {
+        if jumps && let Op::Jump { to } = self.code[self.pc] {
+            self.pc = to as usize;
+        } else {
+            self.pc += 1;
+        }
+    }
+
+    #[inline(always)]
+    fn arithmetic(&mut self, to: u8, x: u16, y: u16, compute: impl Fn(f64, f64) -> f64) -> Done {
+        self.put(to, compute(self.number(x)?, self.number(y)?).into());
+        Some(())
+    }
+
+    #[inline(always)]
+    fn length(&mut self, to: u8, x: u16) -> Done {
+        let length = match self.operand(x) {
+            Value::Table(table) => table.len(),
+            Value::Text(text) => text.bytes().len(),
+            _ => return None,
+        };
+        self.put(to, Value::from_index(length));
+        Some(())
+    }
+
+    #[inline(always)]
+    fn equal(&mut self, x: u16, y: u16, is: bool) -> Done {
+        let is_same = match (self.operand(x), self.operand(y)) {
+            (Value::Number(x), Value::Number(y)) => x.get() == y.get(),
+            (Value::Table(x), Value::Table(y)) if x.has_meta() && y.has_meta() => return None,
+            (x, y) => {
+                let is_same = x.is_same(y);
+                self.check_time();
+                is_same
+            }
+        };
+        self.decide(is_same == is);
+        Some(())
+    }
+
+    #[inline(always)]
+    fn get_global(&mut self, to: u8, index: u32) -> Done {
+        let value = self.shared.globals.get_directly(&self.proto.constants[index as usize]);
+        if value.is_nil() {
+            return None;
+        }
+        self.put(to, value);
+        Some(())
+    }
+
+    #[inline(always)]
+    fn get(&mut self, x: u16, y: u16) -> Option<Value> {
+        let (object, key) = (self.operand(x), self.operand(y));
+        let mut value = if let Value::Table(table) = object { table.get_directly(key) } else { Value::Nil };
+        if value.is_nil() {
+            value.set(self.shared.inherited(object, key)?);
+            self.check_time();
+        }
+        Some(value)
+    }
+
+    #[inline(always)]
+    fn index(&mut self, to: u8, x: u16, y: u16) -> Done {
+        let value = self.get(x, y)?;
+        self.put(to, value);
+        Some(())
+    }
+
+    #[inline(always)]
+    fn method(&mut self, to: u8, x: u16, y: u16) -> Done {
+        let method = self.get(x, y)?;
+        self.put(to + 1, self.operand(x).clone());
+        self.put(to, method);
+        Some(())
+    }
+
+    #[inline(always)]
+    fn set(&mut self, x: u16, y: u16, z: u16) -> Done {
+        let table = self.operand(x).table()?;
+        if table.is_fixed() {
+            return None;
+        }
+        let (key, value) = (self.operand(y), self.operand(z));
+        if !table.replace_directly(key, value) {
+            if table.has_meta() && !table.event(self.shared.names.event(Event::NewIndex)).is_nil() {
+                return None;
+            }
+            table.try_set(key, value.clone()).ok()?;
+            self.check_time();
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn for_next(&mut self, at: u8, to: u32) {
+        if let [Value::Number(counter), Value::Number(limit), Value::Number(step), visible] =
+            &mut self.registers[usize::from(at)..usize::from(at) + 4]
+        {
+            let next = counter.get() + step.get();
+            *counter = next.into();
+            let (low, high) = if step.get() > 0.0 { (next, limit.get()) } else { (limit.get(), next) };
+            if low <= high {
+                visible.set(next.into());
+                self.pc = to as usize;
+            }
+        }
+    }
+
+    /// Steps the iterators of `ipairs` and `pairs` without a call.
+    #[inline(always)]
+    fn for_call(&mut self, at: u8, results: u8) -> Done {
+        let [Value::Native(iterator), Value::Table(table), control, key, value] =
+            &mut self.registers[usize::from(at)..usize::from(at) + 5]
+        else {
+            return None;
+        };
+        let entry = match iterator.kind {
+            Kind::NextIndex(_) if results <= 2 => control.number().map(|index| table.next_index(index)),
+            Kind::Next(_) if results <= 2 => table.next(control).ok(),
+            _ => None,
+        };
+        let (next_key, next_value) = entry?;
+        key.set(next_key);
+        value.set(next_value);
+        self.check_time();
+        Some(())
+    }
+
+    #[inline(always)]
+    fn for_test(&mut self, at: u8, to: u32) {
+        let control = self.register(at + 3);
+        if !control.is_nil() {
+            self.put(at + 2, control.clone());
+            self.pc = to as usize;
+        }
+    }
+}

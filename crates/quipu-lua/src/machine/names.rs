@@ -1,0 +1,73 @@
+//! The texts that the machine keeps for good: names of metamethods, of types and of library functions.
+
+use std::rc::Rc;
+
+use crate::memory::Meter;
+use crate::table::Table;
+use crate::text::Text;
+use crate::value::Value;
+
+/// A field of a metatable. The order is that of [`EVENTS`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Event {
+    Index,
+    NewIndex,
+    Call,
+    Add,
+    Sub,
+    Mul,
+    Div,
+    Mod,
+    Pow,
+    Unm,
+    Concat,
+    Eq,
+    Lt,
+    Le,
+    ToString,
+    Metatable,
+}
+
+#[rustfmt::skip]
+const EVENTS: [&str; 16] = [
+    "__index", "__newindex", "__call", "__add", "__sub", "__mul", "__div", "__mod", "__pow", "__unm", "__concat",
+    "__eq", "__lt", "__le", "__tostring", "__metatable",
+];
+
+/// The texts that a machine keeps. The compiler uses the same objects for equal constants.
+pub(crate) struct Names {
+    /// Each text, as its own key.
+    all: Table,
+    events: [Text; EVENTS.len()],
+    types: [Text; Value::TYPES.len()],
+    /// The texts of one byte. Programs that read a text byte by byte need no allocations.
+    letters: Box<[Text]>,
+}
+
+impl Names {
+    pub(super) fn new(meter: &Rc<Meter>) -> Self {
+        let all = Table::new(0, 0, meter);
+        let intern = |name: &str| all.intern(name.as_bytes());
+        let letters = (0..=u8::MAX).map(|byte| all.intern(&[byte])).collect();
+        Self { events: EVENTS.map(intern), types: Value::TYPES.map(intern), letters, all }
+    }
+
+    /// Returns the text that has only this byte.
+    pub(crate) fn letter(&self, byte: u8) -> Value {
+        self.letters[usize::from(byte)].clone().into()
+    }
+
+    pub(crate) const fn all(&self) -> &Table {
+        &self.all
+    }
+
+    #[inline]
+    pub(crate) fn event(&self, event: Event) -> &Text {
+        &self.events[event as usize]
+    }
+
+    /// Returns the name of a value's type.
+    pub(crate) fn type_of(&self, value: &Value) -> Value {
+        self.types[value.type_number()].clone().into()
+    }
+}

@@ -1,0 +1,141 @@
+//! Strings.
+//!
+//! Equal strings can be separate objects, so creating one needs no hashing. A string that is used as a key remembers its hash,
+//! and the position at which a table last had it.
+
+use std::cell::Cell;
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use smallvec::SmallVec;
+
+use crate::memory::Meter;
+use crate::number::parse_number;
+
+/// Size of texts that need no second allocation.
+const SHORT: usize = 24;
+
+/// Size up to which a text is copied out of its buffer, so that the buffer can be used again.
+const COPIED: usize = 256;
+
+/// The time for parsing a byte of a number, as the number of bytes that are copied in the same time.
+pub(crate) const PARSING: usize = 4;
+
+/// A string of bytes.
+#[derive(Clone)]
+pub struct Text(Rc<TextBody>);
+
+struct TextBody {
+    bytes: SmallVec<[u8; SHORT]>,
+    /// 0 until it is needed.
+    hash: Cell<u32>,
+    /// The entry in which a table last had this key. Tables that are built alike have it in the same one.
+    hint: Cell<u32>,
+    meter: Rc<Meter>,
+}
+
+impl Text {
+    pub(crate) fn new(bytes: &[u8], meter: &Rc<Meter>) -> Self {
+        meter.spend(size_of::<TextBody>() + bytes.len());
+        Self::wrap(SmallVec::from_slice(bytes), meter)
+    }
+
+    pub(crate) fn from_vec(mut bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
+        if bytes.len() <= COPIED {
+            return Self::from_copy(bytes, meter);
+        }
+        meter.spend(bytes.len());
+        bytes.shrink_to(bytes.len() + bytes.len() / 8);
+        Self::wrap(SmallVec::from_vec(bytes), meter)
+    }
+
+    /// Makes a text of bytes that were only copied, which takes less time than computing them.
+    pub(crate) fn from_copy(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
+        if bytes.len() <= COPIED {
+            let text = Self::new(&bytes, meter);
+            meter.recycle(bytes);
+            return text;
+        }
+        meter.spend_on_copy(bytes.len());
+        Self::wrap(SmallVec::from_vec(bytes), meter)
+    }
+
+    #[inline]
+    fn wrap(bytes: SmallVec<[u8; SHORT]>, meter: &Rc<Meter>) -> Self {
+        let body = TextBody { bytes, hash: Cell::new(0), hint: Cell::new(0), meter: Rc::clone(meter) };
+        meter.occupy(body.size());
+        Self(Rc::new(body))
+    }
+
+    /// Returns the bytes.
+    #[inline]
+    pub fn bytes(&self) -> &[u8] {
+        &self.0.bytes
+    }
+
+    #[inline]
+    pub(crate) fn hash(&self) -> u32 {
+        if self.0.hash.get() == 0 {
+            self.compute_hash();
+        }
+        self.0.hash.get()
+    }
+
+    #[inline(never)]
+    fn compute_hash(&self) {
+        self.0.hash.set(self.0.meter.hash_text(self.bytes()));
+    }
+
+    #[inline]
+    pub(crate) fn hint(&self) -> usize {
+        self.0.hint.get() as usize
+    }
+
+    #[inline]
+    pub(crate) fn set_hint(&self, entry: usize) {
+        self.0.hint.set(entry as u32);
+    }
+
+    /// Compares the bytes.
+    pub(crate) fn compare(&self, other: &Self) -> Ordering {
+        self.0.meter.spend(self.bytes().len().min(other.bytes().len()));
+        self.bytes().cmp(other.bytes())
+    }
+
+    pub(crate) fn to_number(&self) -> Option<f64> {
+        self.0.meter.spend(PARSING * self.bytes().len());
+        parse_number(self.bytes())
+    }
+
+    /// Returns true if both are one object.
+    #[inline]
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Returns true if both have the same bytes.
+    #[inline]
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.is(other) || self.has_bytes(other.bytes())
+    }
+
+    #[inline]
+    pub(crate) fn has_bytes(&self, bytes: &[u8]) -> bool {
+        self.bytes().len() == bytes.len() && {
+            self.0.meter.spend(bytes.len());
+            self.bytes() == bytes
+        }
+    }
+}
+
+impl TextBody {
+    fn size(&self) -> usize {
+        size_of::<Self>() + if self.bytes.spilled() { self.bytes.capacity() } else { 0 }
+    }
+}
+
+impl Drop for TextBody {
+    fn drop(&mut self) {
+        self.meter.shrink(self.size());
+    }
+}
