@@ -3,8 +3,6 @@
 //!
 //! The server runs on the first processor. The client that waits increments a key again and again on the second one.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +10,7 @@ use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::bench::{Row, Target, machine, table};
-use crate::bench_server::{Server, emptied, start_quipu, start_redis};
+use crate::bench_server::{Client, Server, emptied, start_quipu, start_redis};
 use crate::tools::ensure_programs;
 
 /// Rounds, each with both servers.
@@ -20,9 +18,6 @@ const ROUNDS: usize = 3;
 
 /// Number of keys, or of members of one key.
 const MANY: usize = 1_000_000;
-
-/// Commands that are sent at a time.
-const BATCH: usize = 1000;
 
 /// The time for which the client goes on after the reply to the long command, because servers free memory later.
 const AFTER: Duration = Duration::from_secs(2);
@@ -59,6 +54,7 @@ const WORKS: [(&str, Work); 9] = [
 pub(crate) fn pauses(root: &Path, only: Option<&str>) -> Result<String, String> {
     ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
     println!("{}\n", machine());
+    let program = root.join("target/release/quipu");
     let mut rows = Vec::new();
     for (what, work) in WORKS.into_iter().filter(|(what, _)| only.is_none_or(|part| what.contains(part))) {
         let (mut waits, mut ratios) = ([const { Vec::new() }; 3], Vec::new());
@@ -70,10 +66,11 @@ pub(crate) fn pauses(root: &Path, only: Option<&str>) -> Result<String, String> 
             sleep(AFTER);
             let idle = idle.end()?;
             let redis = longest_wait(work, &redis, || start_redis(&folder, "replica", "no"))?;
-            let quipu = start_quipu(root, &folder, "one", "0", &[])?;
+            let quipu = start_quipu(&program, &folder, "one", "0", &[])?;
             let peer = format!("127.0.0.1:{}", quipu.port);
-            let quipu =
-                longest_wait(work, &quipu, || start_quipu(root, &folder, "other", "1", &["--peer", &peer]))?;
+            let quipu = longest_wait(work, &quipu, || {
+                start_quipu(&program, &folder, "other", "1", &["--peer", &peer])
+            })?;
             for (waits, wait) in waits.iter_mut().zip([idle, redis, quipu]) {
                 waits.push(wait);
             }
@@ -166,43 +163,6 @@ fn longest_wait(
             })?;
             waiting.end()
         }
-    }
-}
-
-/// A connection whose commands have replies of one line.
-struct Client(BufReader<TcpStream>);
-
-impl Client {
-    fn new(port: u16) -> Result<Self, String> {
-        let socket = TcpStream::connect(("127.0.0.1", port)).and_then(|socket| {
-            socket.set_nodelay(true)?;
-            Ok(socket)
-        });
-        socket.map(|socket| Self(BufReader::new(socket))).map_err(|error| format!("cannot connect: {error}"))
-    }
-
-    /// Sends commands in batches, and waits for all replies.
-    fn send(&mut self, commands: impl IntoIterator<Item = Vec<String>>) -> Result<(), String> {
-        let mut commands = commands.into_iter().peekable();
-        while commands.peek().is_some() {
-            let (mut bytes, mut count) = (Vec::new(), 0);
-            for words in commands.by_ref().take(BATCH) {
-                bytes.extend(format!("*{}\r\n", words.len()).into_bytes());
-                for word in words {
-                    bytes.extend(format!("${}\r\n{word}\r\n", word.len()).into_bytes());
-                }
-                count += 1;
-            }
-            self.0.get_mut().write_all(&bytes).map_err(|error| error.to_string())?;
-            for _ in 0..count {
-                let mut line = String::new();
-                self.0.read_line(&mut line).map_err(|error| error.to_string())?;
-                if !line.starts_with(['+', ':']) {
-                    return Err(format!("a command was answered with `{}`", line.trim()));
-                }
-            }
-        }
-        Ok(())
     }
 }
 

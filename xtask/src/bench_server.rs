@@ -1,323 +1,226 @@
-//! `cargo xtask bench server`: measures `quipu serve` beside Redis, in the same run.
+//! `cargo xtask bench server`: measures `quipu serve` beside Redis and Valkey, in the same run.
 //!
-//! Servers run on the first processor, and `redis-benchmark` on the second. Rounds alternate between the servers, and
-//! each figure is compared with that of Redis in the same round, so that a slow moment of the machine affects both.
+//! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Rounds alternate between the
+//! servers, and each figure is compared with the other server's in the same round, so that a slow moment of the machine
+//! affects both. Tables go to stdout, and progress to stderr.
+//!
+//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`: the parts, each with a table of `docs/benchmarks.md`.
+//! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
 
-use std::fs;
-use std::net::TcpListener;
+mod client;
+mod home;
+mod large;
+mod lua;
+mod redis;
+mod servers;
+mod valkey;
+
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
 
-use crate::bench::{Row, Target, machine, processor_seconds, table};
-use crate::bench_valkey;
-use crate::command::run_quietly;
+pub(crate) use client::Client;
+pub(crate) use servers::{Server, emptied, start_quipu, start_redis};
+
+use crate::bench::machine;
+use crate::steps::build_release;
 use crate::tools::ensure_programs;
 
-const ROUNDS: usize = 5;
+pub(crate) const HELP: &str = "\
+Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benchmarks.md. Use a quiet machine with two cores.
 
-/// The pipeline depths, with the number of requests for each: about a second of work.
-const PIPELINES: [(u32, u32); 3] = [(1, 100_000), (16, 1_000_000), (64, 1_500_000)];
+Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-/// The ratios to reach, for each pipeline depth.
-const EVERYSEC: [f64; 3] = [1.0, 1.5, 1.7];
-const ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
+Parts (default: all, about 15 minutes):
+  redis   INCR beside Redis without persistence; the memory of small keys; the bytes between sites
+  valkey  18 workloads beside Valkey, both with a replica and a sync each second
+  lua     CPU time of Lua programs that call no command, beside Redis
+  large   Peak memory with one large value, beside Valkey; needs ten times its size on disk
+  home    Pipelines to the home, as a share of the home's own rate
 
-/// Measures everything and prints the table.
-pub(crate) fn server(root: &Path) -> Result<String, String> {
+Options:
+  --program FILE   Measure this `quipu` instead of a new release build
+  --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey, 9 for home, otherwise 5)
+  --only TEXT      Measure only the rows of one part with this text in their name; can be repeated
+  --megabytes N    Size of the large value (default: 512)
+  --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
+
+Examples:
+  cargo xtask bench server
+  cargo xtask bench server valkey --only GET --only script --rounds 5
+  cargo xtask bench server large --megabytes 128 --program ~/.cargo/bin/quipu
+
+Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 2 invalid command line.
+";
+
+/// Measures one part, prints its table, and returns the targets that it has missed.
+type Part = fn(&Options) -> Result<Vec<String>, String>;
+
+const PARTS: [(&str, Part); 5] = [
+    ("redis", redis::measure),
+    ("valkey", valkey::measure),
+    ("lua", lua::measure),
+    ("large", large::measure),
+    ("home", home::measure),
+];
+
+/// The command line.
+#[derive(Default)]
+pub(crate) struct Options {
+    root: PathBuf,
+    parts: Vec<String>,
+    program: Option<PathBuf>,
+    valkey: Option<PathBuf>,
+    rounds: Option<usize>,
+    only: Vec<String>,
+    megabytes: Option<usize>,
+    is_quick: bool,
+}
+
+impl Options {
+    pub(crate) fn parse(root: &Path, arguments: &[&str]) -> Result<Self, String> {
+        let mut options = Self { root: root.to_owned(), ..Self::default() };
+        let mut arguments = arguments.iter().copied();
+        while let Some(argument) = arguments.next() {
+            let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
+            let mut count = |max: usize| {
+                let count = value()?.parse().ok().filter(|count| (1..=max).contains(count));
+                count.ok_or_else(|| format!("{argument} takes a number from 1 to {max}"))
+            };
+            match argument {
+                "--rounds" => options.rounds = Some(count(1000)?),
+                "--megabytes" => options.megabytes = Some(count(512)?),
+                "--program" => options.program = Some(existing(value()?)?),
+                "--valkey" => options.valkey = Some(existing(value()?)?),
+                "--only" => options.only.push(value()?.to_lowercase()),
+                "--quick" => options.is_quick = true,
+                part if PARTS.iter().any(|(name, _)| *name == part) => options.parts.push(part.to_owned()),
+                other => return Err(format!("`{other}` is no part or option")),
+            }
+        }
+        if !options.only.is_empty() && !matches!(&options.parts[..], [part] if part != "redis") {
+            return Err("--only needs one part other than redis, as in `valkey --only GET`".into());
+        }
+        Ok(options)
+    }
+
+    /// Returns the path of `quipu`.
+    fn program(&self) -> PathBuf {
+        self.program.clone().unwrap_or_else(|| self.root.join("target/release/quipu"))
+    }
+
+    /// Returns an empty directory for data. Earlier servers must have ended.
+    fn folder(&self) -> Result<PathBuf, String> {
+        emptied(&self.root, "bench-server")
+    }
+
+    fn rounds(&self, default: usize) -> usize {
+        self.rounds.unwrap_or(if self.is_quick { 1 } else { default })
+    }
+
+    const fn requests(&self, default: u32) -> u32 {
+        if self.is_quick { default / 20 } else { default }
+    }
+
+    fn has_row(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|text| name.to_lowercase().contains(text))
+    }
+}
+
+/// Measures the chosen parts. Fails if a result is wrong, or a target is missed.
+pub(crate) fn run(options: &Options) -> Result<String, String> {
     ensure_programs(&[
         ("redis-server", "redis-server"),
         ("redis-benchmark", "redis-tools"),
         ("taskset", "util-linux"),
     ])?;
-    println!("{}\n", machine());
-    let folder = emptied(root, "bench-server")?;
-    let mut rows = throughput(root, &folder)?;
-    rows.extend(sizes(root, &folder)?);
-    print!("{}", table(&rows));
-    println!("\nBeside Valkey with a replica and appendfsync everysec:\n");
-    let beside_valkey = bench_valkey::rows(root, &folder)?;
-    print!("{}", table(&beside_valkey));
-    rows.extend(beside_valkey);
-    let missed: Vec<_> = rows.iter().filter(|row| !row.is_met()).map(|row| &*row.what).collect();
-    if missed.is_empty() {
-        Ok("all targets met".into())
-    } else {
-        Err(format!("missed: {}", missed.join("; ")))
+    if options.program.is_none() {
+        build_release(&options.root)?;
     }
-}
-
-/// Increments of 100,000 random keys per second, as multiples of what Redis without persistence does.
-fn throughput(root: &Path, folder: &Path) -> Result<Vec<Row>, String> {
-    let redis = start_redis(folder, "redis", "no")?;
-    let durable = start_redis(folder, "redis-always", "yes")?;
-    let everysec = pair(root, folder, "everysec", "everysec")?;
-    let always = pair(root, folder, "always", "always")?;
-    let measured: [(&str, &Server, Option<[f64; 3]>); 3] = [
-        ("quipu serve with a peer, everysec", &everysec[0], Some(EVERYSEC)),
-        ("quipu serve with a peer, always", &always[0], Some(ALWAYS)),
-        ("Redis with appendfsync always", &durable, None),
-    ];
-    let mut rows = Vec::new();
-    for (column, (pipeline, requests)) in PIPELINES.into_iter().enumerate() {
-        let mut samples = [const { Vec::new() }; 3];
-        let mut base = Vec::new();
-        for _ in 0..ROUNDS {
-            let per_second = redis.increments(pipeline, requests)?;
-            base.push(per_second);
-            for ((_, server, _), ratios) in measured.iter().zip(&mut samples) {
-                ratios.push(server.increments(pipeline, requests)? / per_second);
-            }
-        }
-        let what = format!("INCR, pipeline {pipeline}: Redis without persistence");
-        rows.push(Row::new(what, &base, "a second", Target::None));
-        for ((name, _, targets), ratios) in measured.iter().zip(&samples) {
-            let target = targets.map_or(Target::None, |targets| Target::AtLeast(targets[column]));
-            rows.push(Row::new(format!("INCR, pipeline {pipeline}: {name}"), ratios, "× Redis", target));
+    println!("{}", machine());
+    let mut missed = Vec::new();
+    for (name, measure) in PARTS {
+        if options.parts.is_empty() || options.parts.iter().any(|part| part == name) {
+            missed.extend(measure(options)?);
+            options.folder()?;
         }
     }
-    for (name, server) in [("Redis", &redis), ("quipu serve", &everysec[0])] {
-        let (all, kernel): (Vec<_>, Vec<_>) =
-            (0..ROUNDS).map(|_| server.processor_time()).collect::<Result<_, _>>()?;
-        let what = format!("processor time of each INCR, pipeline 16: {name}");
-        rows.push(Row::new(what, &all, "µs", Target::None));
-        rows.push(Row::new("the same, in the kernel".into(), &kernel, "µs", Target::None));
-    }
-    Ok(rows)
-}
-
-/// Small keys with names and values of 8 bytes, the command that makes one, and the most bytes that it may take.
-const SMALL: [(&str, &str, f64); 2] = [
-    (
-        "a hash of 4 fields",
-        "hset hash:__rand_int__ field--1 value--1 field--2 value--2 field--3 value--3 field--4 value--4",
-        171.0,
-    ),
-    ("a set of 4 members", "sadd set:__rand_int__ member-1 member-2 member-3 member-4", 180.0),
-];
-
-/// Memory for each counter, small hash, small set and set member, and bytes between sites for each increment.
-fn sizes(root: &Path, folder: &Path) -> Result<Vec<Row>, String> {
-    const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
-    const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
-    let redis = start_redis(folder, "redis-sizes", "no")?;
-    let [one, other] = pair(root, folder, "sizes", "everysec")?;
-    let mut rows = Vec::new();
-    let mut row =
-        |what: &str, value: f64, target| rows.push(Row::new(what.into(), &[value], "bytes", target));
-    row("memory of a counter key: Redis", redis.growth(&COUNTERS)?, Target::None);
-    row("memory of a counter key: quipu serve, one writer", one.growth(&COUNTERS)?, Target::AtMost(48.0));
-    let (first, keys) = (one.memory()?, one.number(&["DBSIZE"])?);
-    other.fill(&COUNTERS)?;
-    one.catch_up(&other)?;
-    let second = (one.memory()? - first) / keys;
-    row("the same: added by a second writer", second, Target::AtMost(16.0));
-    for (what, line, most) in SMALL {
-        let words: Vec<_> = line.split(' ').collect();
-        row(&format!("memory of {what}: Redis"), redis.growth(&words)?, Target::None);
-        row(&format!("memory of {what}: quipu serve"), one.growth(&words)?, Target::AtMost(most));
-    }
-    row("memory of a set member: Redis", redis.growth(&MEMBERS)?, Target::None);
-    row("memory of a set member: quipu serve", one.growth(&MEMBERS)?, Target::AtMost(40.0));
-    let random = one.sent_for_each(&other, &COUNTERS)?;
-    row("sent to a peer for each INCR of random keys", random, Target::AtMost(21.0));
-    let hot = one.sent_for_each(&other, &["incr", "hot"])?;
-    row("sent to a peer for each INCR of one key", hot, Target::AtMost(1.0));
-    Ok(rows)
-}
-
-/// Returns an empty folder for data.
-pub(crate) fn emptied(root: &Path, name: &str) -> Result<PathBuf, String> {
-    let folder = root.join("target/xtask").join(name);
-    if folder.exists() {
-        fs::remove_dir_all(&folder).map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
-    }
-    Ok(folder)
-}
-
-/// A server that is killed when this value is dropped.
-pub(crate) struct Server {
-    process: Child,
-    pub(crate) port: u16,
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+    match &missed[..] {
+        _ if options.is_quick => Ok("\nall results are correct; the figures of --quick mean little".into()),
+        [] => Ok("\nall targets met".into()),
+        _ => Err(format!("\nmissed: {}", missed.join("; "))),
     }
 }
 
-/// Requests that fill a server for the measurement of its memory.
-const FILL: u32 = 3_000_000;
+fn existing(file: &str) -> Result<PathBuf, String> {
+    std::fs::canonicalize(file).map_err(|error| format!("cannot use {file}: {error}"))
+}
 
-impl Server {
-    /// Starts a program on one processor, and waits until it answers.
-    pub(crate) fn start(processor: &str, words: &[&str]) -> Result<Self, String> {
-        let port = free_port()?;
-        let mut command = Command::new("taskset");
-        command.args(["--cpu-list", processor]).args(words).args(["--port", &port.to_string()]);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command.spawn().map_err(|error| format!("cannot start {}: {error}", words[0]))?;
-        let server = Self { process, port };
-        server.wait_until("answers", || {
-            Ok(server.ask(&["DBSIZE"]).is_ok_and(|reply| number(&reply).is_some()))
-        })?;
-        Ok(server)
+/// A Markdown table, and the targets that its figures have missed.
+struct Table {
+    text: String,
+    missed: Vec<String>,
+}
+
+impl Table {
+    fn new(title: &str, columns: &[&str]) -> Self {
+        let text = format!("\n{title}\n\n| {} |\n{}|\n", columns.join(" | "), "|---".repeat(columns.len()));
+        Self { text, missed: Vec::new() }
     }
 
-    pub(crate) fn ask(&self, words: &[&str]) -> Result<String, String> {
-        let mut command = Command::new("redis-cli");
-        run_quietly(command.args(["-p", &self.port.to_string()]).args(words), &[0]).map(|ended| ended.printed)
+    /// Adds a row, and shows it as progress.
+    fn add(&mut self, name: &str, cells: &[String]) {
+        let row = format!("| {name} | {} |\n", cells.join(" | "));
+        eprint!("  {row}");
+        self.text.push_str(&row);
     }
 
-    pub(crate) fn number(&self, words: &[&str]) -> Result<f64, String> {
-        let reply = self.ask(words)?;
-        number(&reply).ok_or_else(|| format!("`{}` was answered with {reply}", words.join(" ")))
-    }
-
-    /// The value of a line of `INFO`.
-    fn info(&self, name: &str) -> Result<f64, String> {
-        let all = self.ask(&["INFO"])?;
-        let value = all.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).and_then(number);
-        value.ok_or_else(|| format!("INFO has no number {name}"))
-    }
-
-    /// The memory in use. The log keeps the buffer of a large sync until a small one.
-    fn memory(&self) -> Result<f64, String> {
-        for _ in 0..2 {
-            self.ask(&["INCR", "small"])?;
-            thread::sleep(Duration::from_millis(1200));
+    /// Returns the cell for a figure with a target. One that misses it is bold.
+    fn judged(&mut self, what: &str, figure: f64, is_met: bool) -> String {
+        if is_met {
+            return format!("{figure:.2}");
         }
-        self.info("used_memory")
+        self.missed.push(format!("{what} ({figure:.2})"));
+        format!("**{figure:.2}**")
     }
 
-    /// Increments random keys. Returns the number of requests per second.
-    fn increments(&self, pipeline: u32, requests: u32) -> Result<f64, String> {
-        self.benchmark(pipeline, requests, 100_000, &["incr", "key:__rand_int__"])
-    }
-
-    /// The microseconds of processor time that the server needs for an increment, and how many of them in the kernel.
-    fn processor_time(&self) -> Result<(f64, f64), String> {
-        const REQUESTS: u32 = 2_000_000;
-        let before = self.processor_seconds()?;
-        self.increments(16, REQUESTS)?;
-        let after = self.processor_seconds()?;
-        let [program, kernel] = [0, 1].map(|part| (after[part] - before[part]) * 1e6 / f64::from(REQUESTS));
-        Ok((program + kernel, kernel))
-    }
-
-    /// The processor time of the server so far: in the program, and in the kernel.
-    pub(crate) fn processor_seconds(&self) -> Result<[f64; 2], String> {
-        processor_seconds(self.process.id()).ok_or_else(|| "the server has ended".to_owned())
-    }
-
-    fn fill(&self, words: &[&str]) -> Result<f64, String> {
-        self.benchmark(64, FILL, 1_000_000, words)
-    }
-
-    /// Executes a command with random names. Returns the number of requests per second.
-    pub(crate) fn benchmark(
-        &self,
-        pipeline: u32,
-        requests: u32,
-        keys: u32,
-        words: &[&str],
-    ) -> Result<f64, String> {
-        let mut command = Command::new("taskset");
-        command.args(["--cpu-list", "1", "redis-benchmark", "--csv", "-c", "50"]);
-        for (flag, value) in [("-p", u32::from(self.port)), ("-P", pipeline), ("-n", requests), ("-r", keys)]
-        {
-            command.args([flag, &value.to_string()]);
-        }
-        let printed = run_quietly(command.args(words), &[0])?.printed;
-        let row = printed.lines().rfind(|line| line.starts_with('"') && !line.starts_with("\"test\""));
-        let value = row.and_then(|row| number(row.split("\",\"").nth(1)?));
-        value.ok_or_else(|| format!("redis-benchmark printed no result: {printed}"))
-    }
-
-    /// The memory for each new key or set member that these words add.
-    fn growth(&self, words: &[&str]) -> Result<f64, String> {
-        let size = || match words {
-            ["sadd", set, _] => self.number(&["SCARD", set]),
-            _ => self.number(&["DBSIZE"]),
-        };
-        let (memory, before) = (self.memory()?, size()?);
-        self.fill(words)?;
-        Ok((self.memory()? - memory) / (size()? - before))
-    }
-
-    /// The bytes that this server sends to `peer` for each request.
-    fn sent_for_each(&self, peer: &Self, words: &[&str]) -> Result<f64, String> {
-        const REQUESTS: u32 = 1_000_000;
-        self.catch_up(peer)?;
-        let before = self.info("total_net_repl_output_bytes")?;
-        self.benchmark(16, REQUESTS, 100_000, words)?;
-        self.catch_up(peer)?;
-        Ok((self.info("total_net_repl_output_bytes")? - before) / f64::from(REQUESTS))
-    }
-
-    /// Waits until both servers have each other's writes.
-    fn catch_up(&self, peer: &Self) -> Result<(), String> {
-        for server in [self, peer] {
-            server
-                .wait_until("reaches its peer", || Ok(server.ask(&["WAIT", "1", "10000"])?.trim() == "1"))?;
-        }
-        Ok(())
-    }
-
-    pub(crate) fn wait_until(
-        &self,
-        what: &str,
-        mut holds: impl FnMut() -> Result<bool, String>,
-    ) -> Result<(), String> {
-        let begin = Instant::now();
-        while !holds()? {
-            if begin.elapsed() > Duration::from_mins(1) {
-                return Err(format!("the server on port {} never {what}", self.port));
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
+    /// Prints the table, and returns the missed targets.
+    fn finish(self) -> Vec<String> {
+        print!("{}", self.text);
+        self.missed
     }
 }
 
-fn number(text: &str) -> Option<f64> {
-    text.trim().trim_start_matches("(integer) ").parse().ok()
+const NO_ROW: &str = "--only matches no row of this part; docs/benchmarks.md has their names";
+
+fn median(samples: impl Iterator<Item = f64>) -> f64 {
+    let mut sorted: Vec<f64> = samples.collect();
+    sorted.sort_unstable_by(f64::total_cmp);
+    f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
 }
 
-/// Starts Redis without snapshots. `append` is `no`, or `yes` for a log that is synced before each reply.
-pub(crate) fn start_redis(folder: &Path, name: &str, append: &str) -> Result<Server, String> {
-    let data = folder.join(name);
-    fs::create_dir_all(&data).map_err(|error| format!("cannot make {}: {error}", data.display()))?;
-    let log = ["--save", "", "--appendonly", append, "--appendfsync", "always"];
-    Server::start("0", &[&["redis-server", "--dir", &data.to_string_lossy()], &log[..]].concat())
+fn geometric_mean(figures: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = figures.len() as f64;
+    figures.product::<f64>().powf(count.recip())
 }
 
-/// Starts two sites that replicate to each other. The second one shares the processor with the benchmark.
-pub(crate) fn pair(root: &Path, folder: &Path, name: &str, fsync: &str) -> Result<[Server; 2], String> {
-    let folder = folder.join(name);
-    let one = start_quipu(root, &folder, "one", "0", &["--fsync", fsync])?;
-    let peer = format!("127.0.0.1:{}", one.port);
-    let other = start_quipu(root, &folder, "other", "1", &["--fsync", fsync, "--peer", &peer])?;
-    Ok([one, other])
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Starts a site on one processor.
-pub(crate) fn start_quipu(
-    root: &Path,
-    folder: &Path,
-    site: &str,
-    processor: &str,
-    more: &[&str],
-) -> Result<Server, String> {
-    let (quipu, data) = (root.join("target/release/quipu"), folder.join(site));
-    let words = [&*quipu.to_string_lossy(), "serve", "--site", site, "--data", &*data.to_string_lossy()];
-    Server::start(processor, &[&words[..], more].concat())
-}
+    #[test]
+    fn invalid_command_lines_are_refused_with_the_cause() {
+        let error = |line: &str| Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>()).err();
+        assert_eq!(error("valkey --only GET --rounds 3 --quick"), None);
+        assert_eq!(error("--rounds 0").unwrap(), "--rounds takes a number from 1 to 1000");
+        assert_eq!(error("--only").unwrap(), "--only needs a value");
+        assert_eq!(error("valky").unwrap(), "`valky` is no part or option");
+    }
 
-fn free_port() -> Result<u16, String> {
-    let listener = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    listener.map(|address| address.port()).map_err(|error| format!("no free port: {error}"))
+    #[test]
+    fn medians_and_means() {
+        let close = |figure: f64, expected: f64| assert!((figure - expected).abs() < 1e-9, "{figure}");
+        close(median([9.0, 1.0, 2.0].into_iter()), 2.0);
+        close(median([9.0, 1.0, 2.0, 4.0].into_iter()), 3.0);
+        close(geometric_mean([1.0, 4.0].into_iter()), 2.0);
+    }
 }

@@ -20,7 +20,6 @@ mod bench_crdt;
 mod bench_pauses;
 #[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 mod bench_server;
-mod bench_valkey;
 mod binaries;
 mod checksums;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
@@ -71,7 +70,8 @@ Chores:
   test quick      Check format, lints and tests of the packages that changed since the last commit
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
-  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 5 minutes)
+  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 15 minutes); `bench server --help`
+                  lists its parts and options
   bench pauses [PART]
                   Measure how long a client waits beside long commands of others, and the same with Redis (about 5 minutes);
                   PART selects rows by a part of their name
@@ -135,6 +135,9 @@ fn main() -> ExitCode {
     if let ["bench", "crdt", rest @ ..] = words.as_slice() {
         return bench_crdt(rest);
     }
+    if let ["bench", "server", rest @ ..] = words.as_slice() {
+        return bench_server(rest);
+    }
     if words == ["help"] || words.iter().any(|word| matches!(*word, "-h" | "--help")) {
         print!("{HELP}{}\n{EXAMPLES}", steps::help());
         return ExitCode::SUCCESS;
@@ -147,9 +150,6 @@ fn main() -> ExitCode {
         },
         ["bench", "harness"] => {
             exit_code(steps::build_release(&root()).and_then(|()| bench::harness(&root())))
-        }
-        ["bench", "server"] => {
-            exit_code(steps::build_release(&root()).and_then(|()| bench_server::server(&root())))
         }
         ["bench", "pauses"] => {
             exit_code(steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), None)))
@@ -193,6 +193,20 @@ fn bench_crdt(arguments: &[&str]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     bench_crdt::crdt(&root(), arguments).unwrap_or_else(|message| exit_code(Err(message)))
+}
+
+fn bench_server(arguments: &[&str]) -> ExitCode {
+    if arguments.iter().any(|word| matches!(*word, "-h" | "--help")) {
+        print!("{}", bench_server::HELP);
+        return ExitCode::SUCCESS;
+    }
+    match bench_server::Options::parse(&root(), arguments) {
+        Ok(options) => exit_code(bench_server::run(&options)),
+        Err(message) => {
+            eprintln!("error: {message}; `cargo xtask bench server --help` lists the parts and options");
+            ExitCode::from(2)
+        }
+    }
 }
 
 /// The root of the repository: the folder above this crate.

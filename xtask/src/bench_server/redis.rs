@@ -1,0 +1,150 @@
+//! The part `redis`: counters beside Redis without persistence, the memory of small keys, and the bytes between sites.
+
+use std::thread;
+use std::time::Duration;
+
+use super::Options;
+use super::servers::{Load, Server, quipu_pair, start_redis};
+use crate::bench::{Row, Target, table};
+
+/// The pipeline depths, with the number of requests for each: about a second of work.
+const PIPELINES: [(u32, u32); 3] = [(1, 100_000), (16, 1_000_000), (64, 1_500_000)];
+
+/// The ratios to reach, for each pipeline depth.
+const EVERYSEC: [f64; 3] = [1.0, 1.5, 1.7];
+const ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
+
+const INCR: [&str; 2] = ["incr", "key:__rand_int__"];
+
+pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
+    let mut rows = throughput(options)?;
+    rows.extend(sizes(options)?);
+    print!("\nBeside Redis without persistence:\n\n{}", table(&rows));
+    Ok(rows.into_iter().filter(|row| !row.is_met()).map(|row| row.what).collect())
+}
+
+/// Increments of 100,000 random keys per second, as multiples of what Redis without persistence does.
+fn throughput(options: &Options) -> Result<Vec<Row>, String> {
+    let folder = options.folder()?;
+    let redis = start_redis(&folder, "redis", "no")?;
+    let durable = start_redis(&folder, "redis-always", "yes")?;
+    let everysec = quipu_pair(options, &folder.join("everysec"), "everysec")?;
+    let always = quipu_pair(options, &folder.join("always"), "always")?;
+    let measured: [(&str, &Server, Option<[f64; 3]>); 3] = [
+        ("quipu serve with a peer, everysec", &everysec[0], Some(EVERYSEC)),
+        ("quipu serve with a peer, always", &always[0], Some(ALWAYS)),
+        ("Redis with appendfsync always", &durable, None),
+    ];
+    let rounds = options.rounds(5);
+    let mut rows = Vec::new();
+    for (column, (pipeline, requests)) in PIPELINES.into_iter().enumerate() {
+        eprintln!("redis: INCR, pipeline {pipeline}");
+        let load = Load::new(pipeline, options.requests(requests));
+        let mut samples = [const { Vec::new() }; 3];
+        let mut base = Vec::new();
+        for _ in 0..rounds {
+            let per_second = redis.benchmark(load, &INCR)?;
+            base.push(per_second);
+            for ((_, server, _), ratios) in measured.iter().zip(&mut samples) {
+                ratios.push(server.benchmark(load, &INCR)? / per_second);
+            }
+        }
+        let what = format!("INCR, pipeline {pipeline}: Redis without persistence");
+        rows.push(Row::new(what, &base, "a second", Target::None));
+        for ((name, _, targets), ratios) in measured.iter().zip(&samples) {
+            let target = targets.map_or(Target::None, |targets| Target::AtLeast(targets[column]));
+            rows.push(Row::new(format!("INCR, pipeline {pipeline}: {name}"), ratios, "× Redis", target));
+        }
+    }
+    for (name, server) in [("Redis", &redis), ("quipu serve", &everysec[0])] {
+        eprintln!("redis: CPU time of {name}");
+        let (all, kernel): (Vec<_>, Vec<_>) =
+            (0..rounds).map(|_| cpu_time(server, options.requests(2_000_000))).collect::<Result<_, _>>()?;
+        rows.push(Row::new(format!("CPU time per INCR, pipeline 16: {name}"), &all, "µs", Target::None));
+        rows.push(Row::new("the same, in the kernel".into(), &kernel, "µs", Target::None));
+    }
+    Ok(rows)
+}
+
+/// The microseconds of CPU time that a server needs for an increment, and how many of them in the kernel.
+fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64), String> {
+    let before = server.processor_seconds()?;
+    server.benchmark(Load::new(16, requests), &INCR)?;
+    let after = server.processor_seconds()?;
+    let [program, kernel] = [0, 1].map(|part| (after[part] - before[part]) * 1e6 / f64::from(requests));
+    Ok((program + kernel, kernel))
+}
+
+/// Small keys with names and values of 8 bytes, the command that makes one, and the most bytes that it may take.
+const SMALL: [(&str, &str, f64); 2] = [
+    (
+        "a hash of 4 fields",
+        "hset hash:__rand_int__ field--1 value--1 field--2 value--2 field--3 value--3 field--4 value--4",
+        171.0,
+    ),
+    ("a set of 4 members", "sadd set:__rand_int__ member-1 member-2 member-3 member-4", 180.0),
+];
+
+/// Memory for each counter, small hash, small set and set member, and bytes between sites for each increment.
+fn sizes(options: &Options) -> Result<Vec<Row>, String> {
+    const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
+    const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
+    let folder = options.folder()?;
+    let redis = start_redis(&folder, "redis", "no")?;
+    let [one, other] = quipu_pair(options, &folder, "everysec")?;
+    let fill = Load { names: options.requests(1_000_000), ..Load::new(64, options.requests(3_000_000)) };
+    let mut rows = Vec::new();
+    let mut row = |what: &str, value: f64, target| {
+        eprintln!("redis: {what}");
+        rows.push(Row::new(what.into(), &[value], "bytes", target));
+    };
+    row("memory of a counter key: Redis", growth(&redis, fill, &COUNTERS)?, Target::None);
+    row(
+        "memory of a counter key: quipu serve, one writer",
+        growth(&one, fill, &COUNTERS)?,
+        Target::AtMost(48.0),
+    );
+    let (first, keys) = (memory(&one)?, one.number(&["DBSIZE"])?);
+    other.benchmark(fill, &COUNTERS)?;
+    other.wait_for_replica()?;
+    row("the same: added by a second writer", (memory(&one)? - first) / keys, Target::AtMost(16.0));
+    for (what, line, most) in SMALL {
+        let words: Vec<_> = line.split(' ').collect();
+        row(&format!("memory of {what}: Redis"), growth(&redis, fill, &words)?, Target::None);
+        row(&format!("memory of {what}: quipu serve"), growth(&one, fill, &words)?, Target::AtMost(most));
+    }
+    row("memory of a set member: Redis", growth(&redis, fill, &MEMBERS)?, Target::None);
+    row("memory of a set member: quipu serve", growth(&one, fill, &MEMBERS)?, Target::AtMost(40.0));
+    let load = Load::new(16, options.requests(1_000_000));
+    row("sent to a peer per INCR of random keys", sent(&one, load, &COUNTERS)?, Target::AtMost(21.0));
+    row("sent to a peer per INCR of one key", sent(&one, load, &["incr", "hot"])?, Target::AtMost(1.0));
+    Ok(rows)
+}
+
+/// The memory in use. The log keeps the buffer of a large sync until a small one.
+fn memory(server: &Server) -> Result<f64, String> {
+    for _ in 0..2 {
+        server.ask(&["INCR", "small"])?;
+        thread::sleep(Duration::from_millis(1200));
+    }
+    server.info("used_memory")
+}
+
+/// The memory for each new key or set member that a command adds.
+fn growth(server: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
+    let size = || match words {
+        ["sadd", set, _] => server.number(&["SCARD", set]),
+        _ => server.number(&["DBSIZE"]),
+    };
+    let (used, before) = (memory(server)?, size()?);
+    server.benchmark(load, words)?;
+    Ok((memory(server)? - used) / (size()? - before))
+}
+
+/// The bytes that a site sends to its peer for each request.
+fn sent(site: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
+    let total = || site.wait_for_replica().and_then(|()| site.info("total_net_repl_output_bytes"));
+    let before = total()?;
+    site.benchmark(load, words)?;
+    Ok((total()? - before) / f64::from(load.requests))
+}

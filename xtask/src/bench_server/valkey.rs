@@ -1,0 +1,207 @@
+//! The part `valkey`: common commands beside Valkey with the same promises. Both sync their log every second and have
+//! one replica.
+//!
+//! After each workload, its data is read from all four servers. Each replica must have exactly the data of its server,
+//! and Quipu about as much as Valkey: the names are random.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::client::Client;
+use super::servers::{Load, Server, quipu_pair, valkey_pair};
+use super::{NO_ROW, Options, Table, geometric_mean, median};
+
+/// The speeds to reach: at pipeline 1, at pipeline 16, and as the mean at pipeline 16.
+const SPEEDS: [f64; 2] = [1.0, 1.1];
+const MEAN_SPEED: f64 = 1.5;
+
+/// The most requests of a run at pipeline 1.
+const SINGLE_REQUESTS: u32 = 40_000;
+
+/// The share by which the amounts of data in Quipu and Valkey may differ.
+const TOLERANCE: f64 = 0.1;
+
+const RATE_LIMIT: &str = "local n=redis.call('incr',KEYS[1]) if n==1 then redis.call('pexpire',KEYS[1],60000) end \
+    return {n,redis.call('pttl',KEYS[1])}";
+
+const JOB: &str = "local t=cjson.decode(ARGV[1]) local id=redis.call('incr',KEYS[1]) \
+    redis.call('hset','job:'..id,'name',t.name,'data',cjson.encode(t),'at',ARGV[2]) redis.call('lpush',KEYS[2],id) \
+    local j=redis.call('rpop',KEYS[2]) redis.call('xadd',KEYS[3],'maxlen','~',1000,'*','id',j) \
+    redis.call('del','job:'..j) return id";
+
+/// A workload. In its commands, `#` is a random number, and [`words`] replaces the words in capitals.
+struct Workload {
+    name: &'static str,
+    /// The commands that fill the server before each run. Each is sent as often as the measured one.
+    prepare: &'static [&'static str],
+    command: &'static str,
+    /// The command that reads the resulting data. It is sent for every number.
+    check: &'static str,
+    /// The requests of a run at pipeline 16.
+    requests: u32,
+}
+
+const fn workload(name: &'static str, command: &'static str, check: &'static str, requests: u32) -> Workload {
+    Workload { name, prepare: &[], command, check, requests }
+}
+
+impl Workload {
+    const fn after(self, prepare: &'static [&'static str]) -> Self {
+        Self { prepare, ..self }
+    }
+}
+
+const WORKLOADS: [Workload; 18] = [
+    workload("`INCR`", "incr c:#", "get c:#", 800_000),
+    workload("`SET`", "set k:# value", "get k:#", 800_000),
+    workload("`GET`", "get k:#", "get k:#", 800_000).after(&["set k:# value"]),
+    workload("`SET EX` of 1 kB", "set e:# KILOBYTE ex 600", "strlen e:#", 200_000),
+    workload("`SET NX PX`", "set l:# me nx px 50", "get l:#", 400_000),
+    workload("`HSET`", "hset h:# a 1 b 2", "hmget h:# a b", 400_000),
+    workload("`HGETALL`", "hgetall h:#", "hgetall h:#", 400_000).after(&["hset h:# a 1 b 2"]),
+    workload("`SADD`", "sadd s m:#", "sismember s m:#", 800_000),
+    workload("`ZADD`", "zadd z # m:#", "zcard z", 300_000),
+    workload("`ZINCRBY`", "zincrby zi 1 m:#", "zscore zi m:#", 300_000),
+    workload("`ZRANGE` of 10", "zrange z 500 509 withscores", "zrange z 500 509", 300_000)
+        .after(&["zadd z # m:#"]),
+    workload("`LPUSH`", "lpush q job", "llen q", 600_000),
+    workload("`RPOP`", "rpop q2", "llen q2", 400_000).after(&["lpush q2 job", "lpush q2 job"]),
+    workload("`LRANGE` of 100", "lrange q3 0 99", "lrange q3 0 99", 60_000).after(&["lpush q3 job"]),
+    workload("`XADD`", "xadd x maxlen ~ 10000 * a 1", "xlen x", 400_000),
+    workload("`PFADD`", "pfadd p #", "pfcount p", 600_000),
+    workload("script: rate limit", "eval RATE_LIMIT 1 r:#", "get r:#", 150_000),
+    workload("script: job", r#"eval JOB 3 id wait events {"name":"mail","to":[1,2,3]} 1"#, "get id", 40_000),
+];
+
+/// The result of one run.
+struct Run {
+    per_second: f64,
+    /// The CPU time of the server, and that of the server and its replica, in seconds.
+    cpu: [f64; 2],
+}
+
+pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
+    let workloads: Vec<_> =
+        WORKLOADS.iter().filter(|it| options.has_row(&it.name.replace('`', ""))).collect();
+    if workloads.is_empty() {
+        return Err(NO_ROW.into());
+    }
+    let folder = options.folder()?;
+    let pairs = [quipu_pair(options, &folder, "everysec")?, valkey_pair(options, &folder, &[])?];
+    let mut table = Table::new(
+        "As multiples of Valkey, both with a replica and a sync each second. CPU time is at pipeline 16.",
+        &[
+            "workload",
+            "speed, pipeline 1",
+            "speed, pipeline 16",
+            "CPU time of the server",
+            "CPU time of both servers",
+        ],
+    );
+    let mut rows = Vec::new();
+    for (index, workload) in workloads.iter().enumerate() {
+        eprintln!("valkey {}/{}: {}", index + 1, workloads.len(), workload.name);
+        let [single, ..] =
+            ratios(options, &pairs, workload, Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
+        let [speed, own, both] = ratios(options, &pairs, workload, Load::new(16, workload.requests))?;
+        verify(&pairs, workload)?;
+        let cells = [
+            table.judged(&format!("{}, pipeline 1", workload.name), single, single >= SPEEDS[0]),
+            table.judged(&format!("{}, pipeline 16", workload.name), speed, speed >= SPEEDS[1]),
+            format!("{own:.2}"),
+            format!("{both:.2}"),
+        ];
+        table.add(workload.name, &cells);
+        rows.push([single, speed, own, both]);
+    }
+    let means = [0, 1, 2, 3].map(|column| geometric_mean(rows.iter().map(|row| row[column])));
+    let mut cells = means.map(|mean| format!("{mean:.2}"));
+    if rows.len() == WORKLOADS.len() {
+        cells[1] = table.judged("the mean at pipeline 16", means[1], means[1] >= MEAN_SPEED);
+    }
+    table.add("geometric mean", &cells);
+    Ok(table.finish())
+}
+
+/// Returns the medians of Quipu's speed and of both its CPU times, as multiples of Valkey's.
+fn ratios(
+    options: &Options,
+    pairs: &[[Server; 2]; 2],
+    workload: &Workload,
+    load: Load,
+) -> Result<[f64; 3], String> {
+    let load = Load { requests: options.requests(load.requests), ..load };
+    let mut rounds = Vec::new();
+    for _ in 0..options.rounds(3) {
+        let (ours, theirs) = (run(&pairs[0], workload, load)?, run(&pairs[1], workload, load)?);
+        rounds.push([
+            ours.per_second / theirs.per_second,
+            ours.cpu[0] / theirs.cpu[0],
+            ours.cpu[1] / theirs.cpu[1],
+        ]);
+    }
+    Ok([0, 1, 2].map(|column| median(rounds.iter().map(|round| round[column]))))
+}
+
+fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run, String> {
+    let benchmark = |load, line| {
+        let words = words(line, "__rand_int__");
+        server.benchmark(load, &words.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    for line in workload.prepare {
+        benchmark(Load { pipeline: 64, ..load }, line)?;
+    }
+    server.wait_for_replica()?;
+    let before = [server.cpu_seconds()?, replica.cpu_seconds()?];
+    let per_second = benchmark(load, workload.command)?;
+    // Work that a server leaves for later counts as well.
+    server.wait_for_replica()?;
+    sleep(Duration::from_millis(300));
+    // The kernel counts in hundredths of a second.
+    let own = (server.cpu_seconds()? - before[0]).max(0.01);
+    Ok(Run { per_second, cpu: [own, own + replica.cpu_seconds()? - before[1]] })
+}
+
+/// Fails unless the replicas have the data of their servers, and Quipu about as much as Valkey.
+fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<(), String> {
+    let mut amounts = [0.0; 2];
+    // Keys can expire between two readings, so a difference must last.
+    let verified = quipu[0].wait_until("has the data of its replica and of Valkey", || {
+        for (amount, [server, replica]) in amounts.iter_mut().zip([quipu, valkey]) {
+            let (data, copy) = (read(server, workload.check)?, read(replica, workload.check)?);
+            *amount = data.1;
+            if data.0 != copy.0 {
+                return Ok(false);
+            }
+        }
+        Ok((amounts[0] - amounts[1]).abs() <= TOLERANCE * amounts[1])
+    });
+    let [ours, theirs] = amounts;
+    verified.map_err(|error| {
+        format!("{}: {error} (`{}`: {ours} in Quipu, {theirs} in Valkey)", workload.name, workload.check)
+    })
+}
+
+/// Returns a hash of the replies to a command, and their amount: the sum of all numbers and of the lengths of all texts.
+fn read(server: &Server, line: &str) -> Result<(u64, f64), String> {
+    let names = if line.contains('#') { Load::new(1, 1).names } else { 1 };
+    let (mut hasher, mut amount) = (DefaultHasher::new(), 0.0);
+    let commands = (0..names).map(|name| words(line, &format!("{name:012}")));
+    Client::new(server.port)?.pipeline(commands, |reply| {
+        reply.hash(&mut hasher);
+        let number = |part: &Vec<u8>| String::from_utf8_lossy(part).parse().unwrap_or(part.len() as f64);
+        amount += reply.iter().map(number).sum::<f64>();
+    })?;
+    Ok((hasher.finish(), amount))
+}
+
+fn words(line: &str, number: &str) -> Vec<String> {
+    let word = |word: &str| match word {
+        "KILOBYTE" => "v".repeat(1000),
+        "RATE_LIMIT" => RATE_LIMIT.into(),
+        "JOB" => JOB.into(),
+        _ => word.replace('#', number),
+    };
+    line.split(' ').map(word).collect()
+}
