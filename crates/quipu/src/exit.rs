@@ -1,13 +1,14 @@
 //! Exit codes. Like Maelstrom's: 0 valid, 1 invalid, 2 unknown, 254 usage error, 255 crash. Like a shell's: 130
 //! interrupted, 141 output pipe closed.
 
+use std::ffi::OsString;
 use std::fmt::Display;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
 use clap::Parser;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::terminal::complain;
 
@@ -58,9 +59,14 @@ impl Exit {
 
 /// Parses the command line, runs the command, and returns its exit code. Reports errors and panics.
 pub fn main_with<P: Parser>(run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
-    let parsed = match P::try_parse() {
+    main_from(std::env::args_os().collect(), run)
+}
+
+/// Does the same as [`main_with`] with these arguments. The first is the name of the program.
+pub fn main_from<P: Parser>(arguments: Vec<OsString>, run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
+    let parsed = match P::try_parse_from(arguments) {
         Ok(parsed) => parsed,
-        Err(error) => return parse_failure(&error),
+        Err(error) => return parse_failure(error),
     };
     match catch_unwind(AssertUnwindSafe(|| run(parsed))) {
         Ok(Ok(code)) => code,
@@ -71,7 +77,14 @@ pub fn main_with<P: Parser>(run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
 }
 
 /// `--help` and `--version` succeed. Every other parse failure is a usage error.
-fn parse_failure(error: &clap::Error) -> ExitCode {
+fn parse_failure(mut error: clap::Error) -> ExitCode {
+    // A misplaced URL can contain a password.
+    if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
+        && let Some((scheme, _)) = argument.split_once("://")
+    {
+        error.insert(ContextKind::InvalidArg, ContextValue::String(format!("{scheme}://…")));
+        error.remove(ContextKind::Suggested);
+    }
     match (error.print(), error.kind()) {
         (Err(unwritable), _) => Exit::unwritable(&unwritable).report(),
         (Ok(()), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => ExitCode::SUCCESS,

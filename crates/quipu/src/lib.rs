@@ -28,5 +28,5 @@ mod test_flags;
 mod version;
 
 pub use commands::{Cli, Command};
-pub use exit::{Exit, main_with};
+pub use exit::{Exit, main_from, main_with};
 pub use node_flags::{CounterFlags, NodeFlags};

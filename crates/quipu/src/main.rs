@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use quipu::{Cli, main_with};
+use quipu::{Cli, main_from};
 
 fn main() -> ExitCode {
-    main_with(Cli::run)
+    main_from(Cli::arguments(), Cli::run)
 }

@@ -138,3 +138,13 @@ impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser 
         })
     }
 }
+
+/// Fails if a URL stands in place of a file. A message about the missing file would show its password.
+pub(super) fn refuse_url(files: &[PathBuf], cure: &str) -> Result<(), Exit> {
+    let is_url = |file: &PathBuf| file.to_string_lossy().contains("://") && !file.exists();
+    if files.iter().any(is_url) {
+        Err(Exit::usage(format!("expected a file, not a URL: {cure}")))
+    } else {
+        Ok(())
+    }
+}

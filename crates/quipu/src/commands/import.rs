@@ -13,7 +13,7 @@ use clap::Args;
 use quipu_server::Remote;
 use quipu_server::migration::{Import, ImportError, Summary, import_files, with_slots};
 
-use super::connection::Access;
+use super::connection::{Access, refuse_url};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, complain, present, say};
@@ -46,6 +46,10 @@ Examples:
 
 impl ImportCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        refuse_url(
+            &self.files,
+            "name the target with --server, or use REPLICAOF to read from a running Redis",
+        )?;
         if self.access.database() != 0 {
             return Err(Exit::usage(
                 "keys keep the databases that they have in the file: remove the number from --server",

@@ -23,6 +23,7 @@ mod serve;
 mod sites;
 mod test;
 
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -70,6 +71,11 @@ pub enum Command {
 }
 
 impl Cli {
+    /// Returns the arguments of this process. Flags that are spelled as for `redis-server` are respelled.
+    pub fn arguments() -> Vec<OsString> {
+        serve::respell(std::env::args_os().collect())
+    }
+
     /// Runs the command. Returns its exit code, or the reason why there is no verdict.
     pub fn run(self) -> Result<ExitCode, Exit> {
         let code = match self.command {

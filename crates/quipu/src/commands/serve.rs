@@ -12,6 +12,7 @@ mod redis_flags;
 mod service;
 mod shared_log;
 mod sources;
+mod spelling;
 mod tls;
 mod tunables;
 mod values;
@@ -26,7 +27,7 @@ use quipu_server::{
     Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket, serve,
 };
 
-use super::connection::Unechoed;
+use super::connection::{Unechoed, refuse_url};
 use crate::exit::Exit;
 use crate::memory::{allocated, spawn_purger};
 use crate::terminal::say;
@@ -39,6 +40,7 @@ use redis_flags::RedisFlags;
 use service::{Permissions, ServiceFlags};
 use shared_log::LogFlags;
 use sources::Combined;
+pub(crate) use spelling::respell;
 use tls::TlsFlags;
 use tunables::TunableFlags;
 use values::{
@@ -50,7 +52,7 @@ use values::{
 /// Any Redis client can connect. Each server is a site: a replica that accepts writes. Sites replicate asynchronously, and
 /// merge concurrent changes with CRDTs.
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args_override_self = true)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct ServeCommand {
     /// The same as --config, as with redis-server
@@ -197,6 +199,7 @@ struct Settings {
 impl ServeCommand {
     pub(crate) fn run(self) -> Result<ExitCode, Exit> {
         let file = self.file.or_else(|| value(self.config));
+        refuse_url(file.as_slice(), "write --peer before each address of a site")?;
         let Combined { settings, config, warnings } = sources::combine(self.settings, self.redis, file)?;
         settings.log.check()?;
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));

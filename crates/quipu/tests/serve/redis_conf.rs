@@ -174,3 +174,17 @@ fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
     write(&dir, "redis.conf", &lines.collect::<Vec<_>>().concat());
     Process::serve(&dir, "redis.conf").client(port).expect(&[("INCR k", ":1")]);
 }
+
+#[test]
+fn flags_are_read_as_compose_files_and_charts_spell_them() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let flags = format!(
+        "serve|--port {port}|--appendonly yes|--bind|127.0.0.1|-192.0.2.1|--maxclients|5|--MAXCLIENTS|6|\
+         --requirepass|-hunter2|--user|ann|on|>one|+@all|-get"
+    );
+    let mut server = Process::spawn(&dir, "serve", &flags.split('|').collect::<Vec<_>>(), &[]);
+    let mut client = server.client(port);
+    client.expect(&[("AUTH -hunter2", "+OK"), ("AUTH ann one", "+OK")]);
+    expect_settings(&mut client, &[("bind", "127.0.0.1"), ("maxclients", "6")]);
+    assert!(client.call("GET k").starts_with("-NOPERM"));
+}

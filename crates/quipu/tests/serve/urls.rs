@@ -99,3 +99,17 @@ fn migrations_use_tls_and_users_at_both_ends() {
     let (code, output) = import(&format!("--server rediss://ann:three@[::ffff:127.0.0.1]:{own_tls}"));
     assert!(code == Some(254) && output.contains("subjectAltName"), "{output}");
 }
+
+#[test]
+fn a_misplaced_url_does_not_show_its_password() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let address = format!("127.0.0.1:{port}");
+    for (line, cure) in [
+        (format!("serve --port 0 --peer {address}"), "--peer before each address"),
+        (format!("import --server {address}"), "REPLICAOF"),
+        (format!("members --server {address}"), "unexpected argument 'redis://…'"),
+    ] {
+        let (code, output) = Process::run(&dir, &format!("{line} redis://:hunter2@{address}"));
+        assert!(code == Some(254) && output.contains(cure) && !output.contains("hunter2"), "{output}");
+    }
+}

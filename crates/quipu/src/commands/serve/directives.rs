@@ -70,10 +70,10 @@ const IGNORED: &str = "\
     commandlog-large-reply-max-len commandlog-large-request-max-len commandlog-reply-larger-than \
     commandlog-request-larger-than crash-log-enabled crash-memcheck-enabled disable-thp \
     dual-channel-replication-enabled enable-debug-command enable-module-command enable-protected-configs \
-    events-per-io-thread extended-redis-compatibility hash-seed hide-user-data-from-log ignore-warnings \
-    import-mode io-threads-do-reads jemalloc-bg-thread key-memory-histograms list-max-ziplist-entries \
-    list-max-ziplist-value locale-collate log-timestamp-format lookahead lua-enable-deprecated-api \
-    lua-enable-insecure-api lua-replicate-commands max-new-connections-per-cycle \
+    events-per-io-thread extended-redis-compatibility gopher-enabled hash-seed hide-user-data-from-log \
+    ignore-warnings import-mode io-threads-do-reads jemalloc-bg-thread key-memory-histograms \
+    list-max-ziplist-entries list-max-ziplist-value locale-collate log-timestamp-format lookahead \
+    lua-enable-deprecated-api lua-enable-insecure-api lua-replicate-commands max-new-connections-per-cycle \
     max-new-tls-connections-per-cycle min-replicas-max-lag min-slaves-max-lag mptcp oom-score-adj \
     oom-score-adj-values prefetch-batch-max-size proc-title-template propagation-error-behavior \
     rdb-del-sync-files rdb-save-incremental-fsync rdb-version-check rdma-bind rdma-completion-vector \
