@@ -1,12 +1,14 @@
 //! Errors of the disk that the server survives are still reported.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::tools::write_script;
 use crate::{Site, TempDir, program, wait_for};
 
 /// A library that makes one `fdatasync` of the log fail for each time that the file `fail` is created.
+/// All of them hang while the file `hang` exists, and fail while `broken` exists.
 const FAILING_SYNC: &str = r#"
 #include <errno.h>
 #include <stdio.h>
@@ -16,7 +18,9 @@ const FAILING_SYNC: &str = r#"
 int fdatasync(int file) {
     char link[64], path[4096] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/log-") && unlink("fail") == 0) {
+    int is_log = readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/log-");
+    while (is_log && access("hang", F_OK) == 0) usleep(1000);
+    if (is_log && (unlink("fail") == 0 || access("broken", F_OK) == 0)) {
         errno = EIO;
         return -1;
     }
@@ -24,9 +28,8 @@ int fdatasync(int file) {
 }
 "#;
 
-#[test]
-fn a_failed_fsync_is_logged_and_loses_nothing() {
-    let tools = TempDir::new();
+/// Returns a program that runs the server with [`FAILING_SYNC`].
+fn with_failing_sync(tools: &TempDir) -> PathBuf {
     fs::write(tools.0.join("sync.c"), FAILING_SYNC).unwrap();
     let mut compile = Command::new("cc");
     compile.args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"]).current_dir(&tools.0);
@@ -35,7 +38,13 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     let script =
         format!("#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n", library.display(), program().display());
     write_script(&wrapper, &script);
+    wrapper
+}
 
+#[test]
+fn a_failed_fsync_is_logged_and_loses_nothing() {
+    let tools = TempDir::new();
+    let wrapper = with_failing_sync(&tools);
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
     fs::write(site.dir.0.join("fail"), "").unwrap();
     site.client().expect(&[("INCR n", ":1")]);
@@ -44,6 +53,34 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     site.kill();
     site.restart();
     site.client().expect(&[("GET n", "\"1\"")]);
+}
+
+#[test]
+fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
+    let tools = TempDir::new();
+    let wrapper = with_failing_sync(&tools);
+    let paris = Site::start_as(wrapper.as_os_str(), "paris", "--fsync no");
+    let options = format!("--fsync no --peer 127.0.0.1:{}", paris.port);
+    let tokyo = Site::start_as(wrapper.as_os_str(), "tokyo", &options);
+    tokyo.until_member();
+    let mut client = paris.client();
+    for (site, fault) in [(&tokyo, "hang"), (&paris, "hang"), (&tokyo, "broken"), (&paris, "broken")] {
+        let is_here = site.port == paris.port;
+        client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
+        fs::write(site.dir.0.join(fault), "").unwrap();
+        if !is_here {
+            client.expect(&[("WAITAOF 1 0 30000", "*[:1 :0]"), ("WAITAOF 1 1 200", "*[:1 :0]")]);
+        } else if fault == "hang" {
+            client.expect(&[("WAITAOF 1 0 200", "*[:0 :0]")]);
+        }
+        client.send(b"WAITAOF 1 1 30000\r\n");
+        if fault == "broken" {
+            site.until_reported("the write-ahead log cannot be written");
+        }
+        paris.client().until("CLIENT LIST", |list| list.contains(" flags=b "));
+        fs::remove_file(site.dir.0.join(fault)).unwrap();
+        assert_eq!(client.reply(), "*[:1 :1]", "{fault}");
+    }
 }
 
 #[test]
