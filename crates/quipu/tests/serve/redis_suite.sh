@@ -7,8 +7,8 @@
 sources=$1 port=$2
 shift 2
 [ $# -gt 0 ] || set -- type/incr type/string bitops bitfield sort type/list type/list-2 type/list-3 type/set type/zset \
-    type/stream type/stream-cgroups geo type/hash hyperloglog expire scan keyspace protocol multi pubsub \
-    dump other slowlog introspection-2 info info-command latency-monitor acl acl-v2 maxmemory
+    type/stream type/stream-cgroups geo type/hash type/hash-field-expire hyperloglog expire scan keyspace protocol multi \
+    pubsub pubsubshard dump other slowlog introspection-2 info info-command latency-monitor acl acl-v2 maxmemory
 cd "$sources" || exit
 for unit; do
     # Redis skips these units on an external server. Run a copy without the parts that must start a server.
@@ -16,6 +16,8 @@ for unit; do
     acl*) parts='/^set server_path/,$d' ;;
     maxmemory) parts='1,/^}/d; /^proc slave_query_buffer/,/^test_slave_buffers "/d; /"external:skip"/,$d
         s/set clients {}/r config resetstat; &/' ;;
+    type/hash-field-expire) parts='/debug set-active-expire/d; /sanitize-dump-payload/d; 0,/needs:debug/s/needs:debug//' ;;
+    pubsubshard) parts='2,${/^start_server/,$d}' ;;
     info | latency-monitor) parts= ;;
     *) parts=none ;;
     esac
