@@ -67,16 +67,6 @@ impl Wanted {
             }
         }
     }
-
-    /// Returns the error for a client that has waited for a consumer group which is gone.
-    pub fn lost(&self, store: &Store, name: &[u8]) -> Option<&'static str> {
-        let What::Undelivered(group) = &self.0 else { return None };
-        let Ok(Some(stream)) = store.part::<Stream>(name) else {
-            return Some("UNBLOCKED the stream key no longer exists");
-        };
-        let is_there = stream.group(group).is_some();
-        (!is_there).then_some("NOGROUP the consumer group this client was blocked on no longer exists")
-    }
 }
 
 /// Returns the arguments of `XREAD` with the present places instead of ids, also of `$`.

@@ -189,13 +189,13 @@ impl Users {
 }
 
 impl Guard for ScriptGuard {
-    fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String> {
+    fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String> {
         let command = self.users.catalog.find(args)?;
         if self.range.is_some_and(|range| !range.holds(command.keys_of(args))) {
             return Some(IN_SCRIPT.to_owned());
         }
-        let (denial, _) = self.users.denial(user, command, args)?;
-        Some(in_script(denial))
+        let (denial, name) = self.users.denial(user, command, args)?;
+        Some(denial_error(if is_blocking { Occasion::Sent } else { Occasion::Script }, denial, name))
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {

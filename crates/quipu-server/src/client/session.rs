@@ -244,7 +244,7 @@ impl Session {
     pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), &'static str> {
         let name = shard.site.store.database(self.database)?.name_of(key).into_owned();
         self.transaction.watch(shard.range(), &mut shard.site.store, name);
-        self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
+        self.show_state();
         Ok(())
     }
 
@@ -407,6 +407,7 @@ impl Session {
             patterns,
             shard_channels,
             queued: self.transaction.queued(),
+            watched: self.transaction.watched().len(),
             is_resp3: self.out.is_resp3,
             database: self.database,
         };

@@ -109,7 +109,7 @@ impl Transaction {
     }
 
     /// Returns the stored names of the watched keys.
-    pub(super) fn watched(&self) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn watched(&self) -> impl ExactSizeIterator<Item = &[u8]> {
         self.watched.iter().map(|watched| &watched.key[..])
     }
 

@@ -115,6 +115,11 @@ impl Tracking {
         self.clients.get(&client)
     }
 
+    /// Returns the number of prefixes of all clients in `BCAST` mode.
+    pub(crate) fn count_prefixes(&self) -> usize {
+        self.prefixes().map(|(.., prefixes)| prefixes.len()).sum()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.clients.len()
     }

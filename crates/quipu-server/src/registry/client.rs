@@ -59,6 +59,8 @@ pub(crate) struct ClientState {
     pub(crate) shard_channels: usize,
     /// Commands in its transaction, if one is open.
     pub(crate) queued: Option<usize>,
+    /// The number of keys that it watches.
+    pub(crate) watched: usize,
     pub(crate) is_resp3: bool,
     pub(crate) database: usize,
 }
@@ -218,6 +220,15 @@ impl Client {
         self.kill();
     }
 
+    /// Returns the age of the connection in seconds.
+    pub(crate) const fn age(&self, now: u64) -> u64 {
+        now.saturating_sub(self.connected_at) / 1000
+    }
+
+    pub(crate) const fn is_watching(&self) -> bool {
+        self.state.get().watched > 0
+    }
+
     pub(crate) const fn is_in_transaction(&self) -> bool {
         self.state.get().queued.is_some()
     }
@@ -229,7 +240,8 @@ impl Client {
     /// Returns a line of `CLIENT LIST`, with its tracking flags and redirection. Unmeasured values are 0.
     pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
         let Self { id, address, local, profile, buffers, .. } = self;
-        let ClientState { names, patterns, shard_channels, queued, is_resp3, database } = self.state.get();
+        let ClientState { names, patterns, shard_channels, queued, watched, is_resp3, database } =
+            self.state.get();
         let flags = [
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
@@ -242,11 +254,11 @@ impl Client {
         let flags: String = flags.chain(tracking.chars()).collect();
         let flags = if flags.is_empty() { "N" } else { &flags };
         format!(
-            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub={shard_channels} multi={} qbuf={} \
+            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub={shard_channels} multi={} watch={watched} qbuf={} \
          qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={redirect} \
          resp={} lib-name={} lib-ver={}\n",
             String::from_utf8_lossy(&profile.name.borrow()),
-            now.saturating_sub(self.connected_at) / 1000,
+            self.age(now),
             now.saturating_sub(self.last_input_at.get()) / 1000,
             queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
             self.pending_input.get(),

@@ -78,6 +78,11 @@ impl WaitingClients {
         self.blocked.len()
     }
 
+    /// Returns the number of keys on which clients are blocked.
+    pub(crate) fn blocking_keys(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
         self.count(&task, 1);
         self.blocked.insert(number, (Rc::clone(client), task));

@@ -49,6 +49,11 @@ impl Saves {
         self.last
     }
 
+    /// Returns the number of saves that have begun.
+    pub(crate) const fn count(&self) -> u64 {
+        self.begun
+    }
+
     pub(crate) fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }

@@ -128,7 +128,8 @@ fn server(server: &Server, info: &mut Info) {
     info.add("redis_mode", mode(server));
     info.add("os", std::env::consts::OS);
     info.add("arch_bits", usize::BITS);
-    info.add("run_id", format!("{:040x}", server.shards.first().site.store.id().incarnation));
+    info.add("multiplexing_api", "epoll");
+    info.add("run_id", run_id(server));
     info.add("executable", std::env::current_exe().unwrap_or_default().display());
     info.add("config_file", file.map(|file| file.path.display().to_string()).unwrap_or_default());
     info.add("process_id", std::process::id());
@@ -140,6 +141,10 @@ fn server(server: &Server, info: &mut Info) {
     info.add("hz", 10_u64);
     info.add("configured_hz", 10_u64);
     info.add("lru_clock", server.now() / 1000 % (1 << 24));
+}
+
+fn run_id(server: &Server) -> String {
+    format!("{:040x}", server.shards.first().site.store.id().incarnation)
 }
 
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
@@ -156,6 +161,9 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     info.add_zeros(&["cluster_connections"]);
     info.add("tracking_clients", global.tracking.len());
     info.add("pubsub_clients", global.clients.iter().filter(|client| client.is_subscriber()).count());
+    info.add("watching_clients", global.clients.iter().filter(|client| client.is_watching()).count());
+    info.add("total_watched_keys", shards.sum(|shard| shard.site.store.watches.count_watched() as u64));
+    info.add("total_blocking_keys", shards.sum(|shard| shard.requests.blocking_keys() as u64));
 }
 
 fn memory(server: &Server, info: &mut Info) {
@@ -173,6 +181,8 @@ fn memory(server: &Server, info: &mut Info) {
     info.add("used_memory_dataset", memory.dataset());
     info.add_percentage("used_memory_dataset_perc", memory.dataset(), memory.used - memory.startup);
     info.add("allocator_allocated", memory.allocated);
+    info.add("allocator_resident", memory.resident);
+    info.add("mem_allocator", "mimalloc");
     info.add("mem_clients_normal", memory.clients);
     info.add("mem_not_counted_for_evict", server.global.clients.budget().total());
     info.add("mem_clients_slaves", memory.links);
@@ -181,12 +191,15 @@ fn memory(server: &Server, info: &mut Info) {
     info.add_flag("lazyfree_pending_objects", shard.is_freeing());
     info.add("number_of_cached_scripts", scripts);
     info.add_size("used_memory_scripts", script_memory as u64);
+    info.add("used_memory_scripts_eval", script_memory);
     let (libraries, functions) = shard.site.store.libraries().counts();
     info.add("number_of_libraries", libraries);
     info.add("number_of_functions", functions);
     // Scripts leave no memory in the interpreter.
     info.add_size("used_memory_lua", 0);
-    info.add_zeros(&["mem_replication_backlog", "active_defrag_running"]);
+    info.add_size("used_memory_vm_total", 0);
+    info.add_zeros(&["used_memory_vm_eval", "used_memory_vm_functions", "mem_cluster_links"]);
+    info.add_zeros(&["mem_replication_backlog", "mem_total_replication_buffers", "active_defrag_running"]);
     info.add("maxmemory_policy", shard.site.store.eviction.policy().0);
     info.add("mem_fragmentation_ratio", format!("{:.2}", memory.fragmentation()));
 }
@@ -205,6 +218,8 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
     info.add("aof_current_size", wal.end() - wal.begin());
     info.add("aof_base_size", snapshots.size);
+    info.add("aof_buffer_length", wal.disk().sent() - wal.written());
+    info.add("rdb_saves", saves.count());
     info.add("rdb_last_save_time", saves.last());
     // Everything that was acknowledged is in the WAL.
     info.add("rdb_changes_since_last_save", 0_u64);
@@ -213,6 +228,8 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add("aof_last_bgrewrite_status", status(snapshots.completed < snapshots.ended));
     info.add("rdb_last_bgsave_status", status(saves.problem().is_some()));
     info.add_zeros(&["async_loading", "aof_rewrite_scheduled", "rdb_last_cow_size", "aof_last_cow_size"]);
+    info.add_zeros(&["aof_pending_rewrite", "current_cow_size", "current_cow_peak", "current_fork_perc"]);
+    info.add_zeros(&["module_fork_in_progress", "module_fork_last_cow_size"]);
     // -1 stands for an unknown duration.
     for name in ["rdb_last_bgsave", "rdb_current_bgsave", "aof_last_rewrite", "aof_current_rewrite"] {
         info.add(&format!("{name}_time_sec"), -1_i64);
@@ -220,7 +237,7 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add("log_problem", problem.unwrap_or_default());
 }
 
-fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info) {
+fn stats(Server { shards, global, command_stats, acl, .. }: &Server, info: &mut Info) {
     let [commands, input, output] = global.counters.rates.latest();
     let clients = global.clients.counts();
     info.add("total_connections_received", clients.received);
@@ -243,12 +260,17 @@ fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info)
     info.add("pubsub_patterns", global.broker.channels().count(TopicKind::Pattern));
     info.add("pubsubshard_channels", global.broker.channels().count(TopicKind::ShardChannel));
     info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
+    info.add("tracking_total_prefixes", global.tracking.count_prefixes());
+    acl.log.totals().for_each(|(name, denials)| info.add(name, denials));
     info.add("total_races", RaceKind::ALL.into_iter().map(|kind| races::total(shards, kind)).sum::<u64>());
     info.add("races_unchecked_changes", races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
     info.add_zeros(&["sync_full", "sync_partial_ok", "sync_partial_err", "slave_expires_tracked_keys"]);
     info.add_zeros(&["latest_fork_usec", "total_forks", "migrate_cached_sockets"]);
-    info.add_zeros(&["active_defrag_hits", "active_defrag_misses"]);
+    info.add_zeros(&["active_defrag_hits", "active_defrag_misses", "total_active_defrag_time"]);
+    info.add_zeros(&["active_defrag_key_hits", "active_defrag_key_misses", "current_active_defrag_time"]);
+    info.add_zeros(&["io_threaded_reads_processed", "io_threaded_writes_processed"]);
+    info.add_zeros(&["unexpected_error_replies"]);
 }
 
 fn replication(server: &Server, info: &mut Info) {
@@ -273,6 +295,9 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("connected_slaves", 0_u64);
     info.add("site", site.name());
     info.add("format", site.store.format());
+    // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
+    info.add("master_replid", run_id(server));
+    info.add("master_replid2", "0".repeat(40));
     info.add("master_repl_offset", wal.end());
     info.add("master_failover_state", "no-failover");
     info.add("second_repl_offset", -1_i64);

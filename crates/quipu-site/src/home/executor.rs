@@ -42,7 +42,8 @@ const MAX_GROWTH: u64 = 256 << 20;
 /// The permissions of users, and the host's measures for scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
-    fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String>;
+    /// `is_blocking` is true for the command of a client that waits for an element.
+    fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String>;
 
     /// Returns true if a user may run a command, or `None` if it is unknown. The empty name may run all.
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
@@ -295,7 +296,9 @@ impl Caller for TaskCaller<'_> {
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
         let guard = self.guard.filter(|_| !self.task.user.is_empty());
-        guard.and_then(|guard| guard.refuse(&self.task.user, args)).map_or(Ok(()), Err)
+        guard
+            .and_then(|guard| guard.refuse(&self.task.user, args, self.task.waits().is_some()))
+            .map_or(Ok(()), Err)
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {

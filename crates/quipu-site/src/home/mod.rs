@@ -437,14 +437,14 @@ impl Homes {
                 continue;
             }
             if let Some(client) = self.blocked.take(ticket, cx.store) {
-                self.serve_client(client, wanted.lost(cx.store, name), peers, cx);
+                self.serve_client(client, peers, cx);
             }
             firsts.extend(self.blocked.first(name, &wanted).map(|ticket| (ticket, wanted)));
         }
     }
 
-    /// Executes the command of a client that has waited, or replies with the error `lost`.
-    fn serve_client(&mut self, client: BlockedClient, lost: Option<&str>, peers: &Peers, cx: &mut Cx<'_>) {
+    /// Executes the command of a client that has waited.
+    fn serve_client(&mut self, client: BlockedClient, peers: &Peers, cx: &mut Cx<'_>) {
         let BlockedClient { to, task, .. } = client;
         let is_remote = to.incarnation != cx.store.id();
         if is_elsewhere(&task, cx.store, cx.replica)
@@ -452,12 +452,12 @@ impl Homes {
         {
             return;
         }
-        if is_remote && lost.is_none() && self.is_congested(to.incarnation.node, peers) {
+        if is_remote && self.is_congested(to.incarnation.node, peers) {
             // The task is a received request again, and runs once its site is no longer congested.
             let request = ReceivedRequest { version: Arc::default(), known: 0, to, task };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
-        let reply = lost.map_or_else(|| self.run_for(to, &task, peers, cx), error);
+        let reply = self.run_for(to, &task, peers, cx);
         self.reply(to, reply, cx);
     }
 

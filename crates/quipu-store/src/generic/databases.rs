@@ -82,10 +82,9 @@ pub(crate) fn move_key(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 
 /// `SWAPDB one other`.
 pub(crate) fn swapdb(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let invalid =
-        |text| move |error: ErrorReply| if error == OUT_OF_RANGE { error } else { ErrorReply::new(text) };
-    let one = database_number(args[0]).map_err(invalid("ERR invalid first DB index"))?;
-    let other = database_number(args[1]).map_err(invalid("ERR invalid second DB index"))?;
+    integer(args[0]).map_err(|_| "ERR invalid first DB index")?;
+    integer(args[1]).map_err(|_| "ERR invalid second DB index")?;
+    let (one, other) = (database_number(args[0])?, database_number(args[1])?);
     if one != other {
         store.swap(one, other).map_err(ErrorReply::new)?;
     }

@@ -37,6 +37,12 @@ impl Watches {
         }
     }
 
+    /// Returns the number of keys that have a watcher other than blocked clients.
+    pub fn count_watched(&self) -> usize {
+        let blocked = |key| self.awaited.get(key).map_or(0, |(clients, _)| *clients);
+        self.counts.iter().filter(|(key, (_, watchers))| *watchers > blocked(*key)).count()
+    }
+
     /// Lists a key from now on when it has changed. Each call needs one call of [`Self::end_wait`].
     pub fn await_key(&mut self, key: &[u8]) {
         self.watch(key);

@@ -107,3 +107,26 @@ fn replies_keep_their_order_around_a_long_script() {
     let replies = site.client().pipeline(&["INCR n", long, "ECHO 3"].map(str::to_owned));
     assert_eq!(replies, [":1", ":2", "\"3\""]);
 }
+
+#[test]
+fn only_old_clients_are_killed_by_age() {
+    let site = Site::start("paris", "");
+    let (mut boss, mut old) = (site.client(), site.client());
+    boss.expect(&[("CLIENT KILL MAXAGE 0", "-ERR maxage should be greater than 0")]);
+    old.until("CLIENT INFO", |info| !info.contains(" age=0 "));
+    boss.expect(&[("CLIENT KILL MAXAGE 1000", ":0"), ("CLIENT KILL MAXAGE 1", ":1")]);
+    assert_eq!(old.rest(), "");
+}
+
+#[test]
+fn watched_and_awaited_keys_are_counted() {
+    let site = Site::start("paris", "");
+    let (mut watcher, mut worker) = (site.client(), site.client());
+    worker.send(b"BLPOP b c d 0\r\n");
+    watcher.until("INFO clients", |info| info.contains("total_blocking_keys:3"));
+    watcher.expect(&[("WATCH a b", "+OK")]);
+    assert!(watcher.call("CLIENT INFO").contains(" watch=2 "));
+    assert_eq!(["watching_clients", "total_watched_keys"].map(|name| site.info(name)), [1, 2]);
+    watcher.expect(&[("MULTI", "+OK"), ("EXEC", "*[]")]);
+    assert_eq!(["watching_clients", "total_watched_keys"].map(|name| site.info(name)), [0, 0]);
+}

@@ -17,6 +17,7 @@ const OTHER_ARITY: [&str; 4] = ["command|getkeys", "command|getkeysandflags", "z
 const NEWER: &[&str] = &[
     "client|no-touch",
     "client|setinfo",
+    "cluster|myshardid",
     "delex",
     "delifeq",
     "digest",

@@ -43,7 +43,8 @@ fn nobody_waits_for_a_group_that_is_gone() {
         client.until("INFO clients", |info| info.contains("clients_waiting_at_home:1\\r"));
         client.call(removal);
         let reply = waiting.reply();
-        assert!(reply.starts_with('-') && reply.contains("no longer exists"), "{removal}: {reply}");
+        let code = if removal.starts_with("SET") { "-WRONGTYPE " } else { "-NOGROUP " };
+        assert!(reply.starts_with(code), "{removal}: {reply}");
     }
 }
 

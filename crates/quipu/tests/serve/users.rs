@@ -79,3 +79,20 @@ fn the_home_checks_the_script_of_a_user_who_was_just_created() {
     assert!(reply.contains("The user executing the script can't run this command"), "{reply}");
     client.expect(&[("EVAL \"return redis.call('GET', 'b')\" 1 b", "$-1")]);
 }
+
+#[test]
+fn denials_are_numbered_and_counted() {
+    let site = Site::start("paris", "");
+    let (mut boss, mut client) = (site.client(), site.client());
+    boss.expect(&[("ACL SETUSER ana on nopass ~* +@all", "+OK")]);
+    assert!(client.call("HELLO 2 AUTH ana x nonsense").starts_with("-ERR Syntax"));
+    client.expect(&[("ACL WHOAMI", "\"default\""), ("AUTH ana x", "+OK")]);
+    client.send(b"BLPOP jobs 0\r\n");
+    boss.until("INFO clients", |info| info.contains("blocked_clients:1"));
+    boss.expect(&[("ACL SETUSER ana resetkeys", "+OK"), ("RPUSH jobs a", ":1")]);
+    assert_eq!(client.reply(), NO_KEY);
+    client.expect(&[("GET a", NO_KEY), ("GET b", NO_KEY), ("GET a", NO_KEY)]);
+    let latest = boss.call("ACL LOG 1");
+    assert!(latest.contains("\"count\" :2") && latest.contains("\"entry-id\" :0"), "{latest}");
+    assert_eq!(["acl_access_denied_key", "acl_access_denied_cmd"].map(|name| site.info(name)), [3, 0]);
+}

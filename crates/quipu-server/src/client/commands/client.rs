@@ -119,7 +119,7 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
         }
         _ => return Err(SYNTAX.into()),
     }
-    let clients = server.global.clients.iter().filter(|client| filter.matches(client));
+    let clients = server.global.clients.iter().filter(|client| filter.matches(client, server.now()));
     Ok(Response::Text(clients.map(|client| server.global.tracking.describe(client, server.now())).collect()))
 }
 
@@ -129,9 +129,10 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
         [address] => ClientFilter { address: Some(text(address)), ..ClientFilter::default() },
         _ => ClientFilter::parse(server, args, session.client().id)?,
     };
+    let now = server.now();
     let clients = &mut server.global.clients;
     let ids: Vec<u64> =
-        clients.iter().filter(|client| filter.matches(client)).map(|client| client.id).collect();
+        clients.iter().filter(|client| filter.matches(client, now)).map(|client| client.id).collect();
     for id in &ids {
         if *id == session.client().id { session.quit() } else { _ = clients.kill(*id) }
     }
@@ -170,6 +171,8 @@ struct ClientFilter {
     address: Option<String>,
     local: Option<String>,
     user: Option<String>,
+    /// The minimum age of the connection, in seconds.
+    age: Option<u64>,
     /// The client that the filter never matches.
     spared: Option<u64>,
 }
@@ -184,6 +187,11 @@ impl ClientFilter {
                 () if is(option, "id") => {
                     let id = integer(value).ok().filter(|id| *id > 0).and_then(|id| id.try_into().ok());
                     filter.ids = Some(vec![id.ok_or("ERR client-id should be greater than 0")?]);
+                }
+                () if is(option, "maxage") => {
+                    let age = integer(value).map_err(|_| "ERR maxage is not an integer or out of range")?;
+                    let age = u64::try_from(age).ok().filter(|age| *age > 0);
+                    filter.age = Some(age.ok_or("ERR maxage should be greater than 0")?);
                 }
                 () if is(option, "type") => filter.kind = Some(ClientKind::parse(value)?),
                 () if is(option, "addr") => filter.address = Some(text),
@@ -200,13 +208,14 @@ impl ClientFilter {
         Ok(filter)
     }
 
-    fn matches(&self, client: &Client) -> bool {
+    fn matches(&self, client: &Client, now: u64) -> bool {
         let kind = if client.is_subscriber() { ClientKind::Subscriber } else { ClientKind::Normal };
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.kind.is_none_or(|wanted| wanted == kind)
             && self.address.as_ref().is_none_or(|address| *address == client.address)
             && self.local.as_ref().is_none_or(|address| *address == client.local)
             && self.user.as_ref().is_none_or(|user| *user == *client.user())
+            && self.age.is_none_or(|age| client.age(now) >= age)
             && self.spared != Some(client.id)
     }
 }

@@ -106,6 +106,15 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
     Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.node_id().into())
 }
 
+/// `CLUSTER MYSHARDID`: a shard has the id of the server that clients use, also at that server's reserves.
+pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let me = by_server(nodes(server, session)?).into_iter().find(|entry| entry.node.is_me);
+    match me.filter(|me| me.ranges.is_empty()) {
+        Some(reserve) => Ok(reserve.instead_of.into()),
+        None => myid(server, session, &[]),
+    }
+}
+
 pub(super) fn keyslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     server.ranges.as_ref().ok_or(NO_CLUSTER)?;
     Ok(slot(args[0]).into())

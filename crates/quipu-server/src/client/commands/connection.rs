@@ -109,12 +109,13 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
         Some(Ok(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(Err(_)) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let mut name = None;
+    let (mut name, mut login) = (None, None);
     let mut options = args.get(1..).unwrap_or_default();
     while let [option, rest @ ..] = options {
         options = match rest {
             [user, password, rest @ ..] if is(option, "auth") => {
-                log_in(server, session, user, password, "HELLO").map(|_| rest)?
+                login = Some((user, password));
+                rest
             }
             [given, rest @ ..] if is(option, "setname") => {
                 name = Some(checked_name("Client names", given)?);
@@ -122,6 +123,10 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             }
             _ => return Err(format!("ERR Syntax error in HELLO option '{}'", text(option)).into()),
         };
+    }
+    // A call with a wrong option changes nothing.
+    if let Some((user, password)) = login {
+        log_in(server, session, user, password, "HELLO")?;
     }
     if !session.is_authorized() {
         return Err("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time".into());

@@ -180,7 +180,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("client|id", 2, CLIENT).doc("", "Reads the ID"), OnServer(client::id)),
     (Spec::new("client|info", 2, CLIENT).doc("", "Describes this client"), OnServer(client::info)),
     (Spec::new("client|kill", -3, OPERATOR | CLIENT)
-        .doc("address | (ID id | TYPE type | USER user | ADDR address | LADDR address | SKIPME YES|NO)...", "Disconnects clients"), OnServer(client::kill)),
+        .doc("address | (ID id | TYPE type | USER user | ADDR address | LADDR address | MAXAGE seconds | SKIPME YES|NO)...", "Disconnects clients"), OnServer(client::kill)),
     (Spec::new("client|list", -2, OPERATOR | CLIENT).doc("[TYPE type] [ID id...]", "Describes all clients"), OnServer(client::list)),
     (Spec::new("client|no-evict", 3, OPERATOR | CLIENT).doc("ON|OFF", "Protects from client eviction"), OnServer(client::no_evict)),
     (Spec::new("client|no-touch", 3, ANY_STATE | KEEPS_CACHING).only_in(&["read"]).doc("ON|OFF", "Hides uses of keys from eviction"), OnServer(client::no_touch)),
@@ -272,6 +272,7 @@ const CLUSTER: &[(Spec, Run)] = &[
     (Spec::new("cluster|info", 2, STALE).doc("", "Shows the cluster's state"), OnServer(cluster::info)),
     (Spec::new("cluster|keyslot", 3, STALE).doc("name", "Hashes a key to its slot"), OnServer(cluster::keyslot)),
     (Spec::new("cluster|myid", 2, STALE).doc("", "Names this server"), OnServer(cluster::myid)),
+    (Spec::new("cluster|myshardid", 2, STALE).doc("", "Names this server's shard"), OnServer(cluster::myshardid)),
     (Spec::new("cluster|nodes", 2, STALE).doc("", "Lists the servers"), OnServer(cluster::list)),
     (Spec::new("cluster|shards", 2, STALE).doc("", "Lists the ranges with their servers"), OnServer(cluster::shards)),
     (Spec::new("cluster|slots", 2, STALE).doc("", "Maps slots to servers"), OnServer(cluster::slots)),

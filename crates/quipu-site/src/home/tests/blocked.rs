@@ -130,7 +130,7 @@ fn clients_stay_in_their_database_and_their_order_after_a_swap() {
     pair.call_in(PARIS, 1, "RPUSH jobs other");
     pair.exchange();
     assert_eq!(pair.answer(TOKYO, reader).unwrap(), "[[s [[1-1 [a b]]]]]");
-    assert_eq!(pair.answer(TOKYO, consumer).unwrap(), "UNBLOCKED the stream key no longer exists");
+    assert!(pair.answer(TOKYO, consumer).unwrap().starts_with("NOGROUP "));
     assert!(pair.answers.is_empty());
     for (element, at, number) in [("a", PARIS, first), ("b", TOKYO, second)] {
         pair.call(PARIS, &format!("RPUSH jobs {element}"));

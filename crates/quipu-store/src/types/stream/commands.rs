@@ -261,6 +261,9 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         }
     }
     let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
+    if last < stream.removed {
+        return Err("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into());
+    }
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
         return Err("ERR The ID specified in XSETID is smaller than the target stream top item".into());
     }
@@ -308,7 +311,7 @@ impl ToReply for StreamEntry<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{say, store};
+    use crate::testing::{say, say_all, store, store_at};
 
     #[test]
     fn a_late_entry_is_added_before_the_last_one() {
@@ -329,5 +332,32 @@ mod tests {
             };
             assert!(reply.contains(shown), "{command}: {reply}");
         }
+    }
+
+    #[test]
+    fn a_consumer_that_polls_in_vain_is_inactive_but_not_idle() {
+        let mut store = store_at("paris", 1, 1000);
+        say_all(&mut store, "XADD s 1-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >");
+        let polls = ["XREADGROUP GROUP g c STREAMS s >", "XAUTOCLAIM s g c 9999 0", "XCLAIM s g c 9999 1-1"];
+        for (second, poll) in (1..).zip(polls) {
+            store.set_time(1000 + 1000 * second);
+            say(&mut store, poll);
+            store.set_time(1005 + 1000 * second);
+            let shown = format!("{:?}", say(&mut store, "XINFO CONSUMERS s g"));
+            assert!(
+                shown.contains("Integer(5)") && shown.contains(&format!("Integer({second}005)")),
+                "{shown}"
+            );
+        }
+        assert!(format!("{:?}", say(&mut store, "XINFO STREAM s FULL")).contains("Integer(4000)"));
+    }
+
+    #[test]
+    fn the_last_id_cannot_be_set_before_a_deleted_entry() {
+        let mut store = store("paris", 1);
+        say_all(&mut store, "XADD s 1-1 a b; XADD s 1-3 a b; XDEL s 1-3");
+        assert!(
+            format!("{:?}", say(&mut store, "XSETID s 1-2")).contains("than current max_deleted_entry_id")
+        );
     }
 }

@@ -4,6 +4,8 @@
 //! every site, so a new home continues without a gap, although entries arrived there in another order.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -39,9 +41,18 @@ pub(crate) struct Group {
     pub(crate) read: Option<u64>,
     /// Everything that had arrived here up to this place is delivered.
     pub(super) next: Arrival,
-    /// The consumers, each with the changes that named it last, and their times.
-    pub(super) consumers: BTreeMap<Vec<u8>, SmallVec<[(Dot, u64); 1]>>,
+    pub(super) consumers: BTreeMap<Vec<u8>, GroupConsumer>,
     pub(crate) pending: PendingList,
+}
+
+/// A consumer of a group.
+#[derive(Clone, Default)]
+pub(super) struct GroupConsumer {
+    /// The changes that named the consumer last, and their times.
+    pub(super) named: SmallVec<[(Dot, u64); 1]>,
+    /// The time of its latest read or claim at this site, or 0. It is neither replicated nor logged, so that
+    /// polling an empty stream stays a read.
+    attempt: Arc<AtomicU64>,
 }
 
 /// The groups of a stream. Totals are kept, so that no command has to visit all groups.
@@ -118,10 +129,22 @@ impl Group {
         self.delivered.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
 
-    /// Returns the consumers, each with the time at which it was there last.
+    /// Returns the consumers, each with the time of its latest delivery, or else of its creation.
     pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], u64)> {
         let latest = |named: &[(Dot, u64)]| named.iter().map(|(_, time)| *time).max().unwrap_or(0);
-        self.consumers.iter().map(move |(name, named)| (&name[..], latest(named)))
+        self.consumers.iter().map(move |(name, consumer)| (&name[..], latest(&consumer.named)))
+    }
+
+    /// Notes that a consumer tries to read or claim entries.
+    pub(super) fn note_attempt(&self, consumer: &[u8], now: u64) {
+        if let Some(consumer) = self.consumers.get(consumer) {
+            consumer.attempt.store(now, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the time of a consumer's latest attempt at this site, or 0.
+    pub(super) fn attempt_of(&self, consumer: &[u8]) -> u64 {
+        self.consumers.get(consumer).map_or(0, |consumer| consumer.attempt.load(Ordering::Relaxed))
     }
 
     pub(crate) fn has_consumer(&self, name: &[u8]) -> bool {
@@ -137,14 +160,14 @@ impl Group {
     }
 
     fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
-        let named = self.consumers.entry(consumer.to_vec()).or_default();
+        let named = &mut self.consumers.entry(consumer.to_vec()).or_default().named;
         named.retain(|(dot, _)| !author.has_seen(*dot));
         named.push((author.dot, time));
         self.pending.take(consumer, time, entries, author);
     }
 
     fn leave(&mut self, consumer: &[u8], author: &Author<'_>) {
-        if let Some(named) = self.consumers.get_mut(consumer) {
+        if let Some(GroupConsumer { named, .. }) = self.consumers.get_mut(consumer) {
             named.retain(|(dot, _)| !author.has_seen(*dot));
             if named.is_empty() {
                 self.consumers.remove(consumer);
@@ -436,7 +459,7 @@ impl Group {
         let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
         let delivered = sorted(delivered.map(|(incarnation, number)| (history.id(incarnation), number)));
         let named = |named: &[(Dot, u64)]| sorted(named.iter().map(|(dot, time)| (name(*dot), *time)));
-        let consumers: Vec<_> = self.consumers.iter().map(|(name, times)| (name, named(times))).collect();
+        let consumers: Vec<_> = self.consumers.iter().map(|(name, one)| (name, named(&one.named))).collect();
         self.pending.check();
         let write = |write: Write<'_>| (name(write.dot), write.time, write.value.to_vec());
         let pending = self.pending.stored().elements(0);

@@ -69,7 +69,7 @@ impl Group {
         let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
         let consumers = self.consumers.iter();
         let consumers = consumers
-            .flat_map(|(name, named)| named.iter().map(|(dot, time)| (Bytes::new(name), *dot, *time)));
+            .flat_map(|(name, one)| one.named.iter().map(|(dot, time)| (Bytes::new(name), *dot, *time)));
         GroupHead {
             dot: self.dot,
             turn: self.turn,
@@ -94,10 +94,10 @@ impl Group {
         group.consumers.clear();
         for name in self.consumers.keys().chain(other.consumers.keys()) {
             let [ours, theirs] =
-                [self, other].map(|group| group.consumers.get(name).map_or(&[][..], |named| named));
+                [self, other].map(|group| group.consumers.get(name).map_or(&[][..], |one| &one.named));
             let named = sides.merge(ours, theirs, |(dot, _)| *dot);
             if !named.is_empty() {
-                group.consumers.insert(name.clone(), named.into());
+                group.consumers.entry(name.clone()).or_default().named = named.into();
             }
         }
         let pending = self.pending.stored().merged(other.pending.stored(), sides);
@@ -114,7 +114,7 @@ impl GroupHead<'_> {
         (new.read, new.next) = (self.read, self.next);
         self.delivered.into_iter().map(name).for_each(|dot| new.deliver(dot.incarnation(), dot.number()));
         for (consumer, dot, time) in self.consumers {
-            new.consumers.entry(consumer.to_vec()).or_default().push((name(dot), time));
+            new.consumers.entry(consumer.to_vec()).or_default().named.push((name(dot), time));
         }
         new
     }

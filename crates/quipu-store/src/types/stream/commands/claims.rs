@@ -99,12 +99,13 @@ impl XclaimOptions {
 
 /// `XCLAIM key group consumer min-idle id... [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, _, idle, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, consumer, idle, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
     let idle = least_idle(idle, "XCLAIM")?;
     let now = store.now();
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
     let options = XclaimOptions::parse(&rest[ids.len()..], now.cast_signed())?;
+    group.note_attempt(consumer, now);
     let mut claimed = Claimed::default();
     for id in ids {
         let pending = group.pending.at(id);
@@ -131,7 +132,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, _, idle, first, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, consumer, idle, first, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let idle = least_idle(idle, "XAUTOCLAIM")?;
     let first = end(first, false)?;
     let now = store.now();
@@ -149,6 +150,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         }
     }
     let (stream, group) = find_group(store, key, name, "")?;
+    group.note_attempt(consumer, now);
     let mut claimed = Claimed::default();
     let mut looks = count.saturating_mul(LOOKS);
     let mut pending = group.pending.from(first);

@@ -217,6 +217,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
+        group.note_attempt(consumer, store.now());
         match *after {
             b">" => found.extend(stream.undelivered(group).next().map(|_| (*key, ReadKind::New))),
             b"$" => return Err(NO_LAST_ID),

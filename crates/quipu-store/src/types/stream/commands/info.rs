@@ -39,9 +39,11 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
     let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     let group = stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))?;
     out.array(group.consumers().len());
-    for (name, seen) in group.consumers() {
-        let idle = store.now().saturating_sub(seen);
-        write_map(out, &[("name", &name), ("pending", &group.pending.count_of(name)), ("idle", &idle)]);
+    for (name, active) in group.consumers() {
+        let inactive = store.now().saturating_sub(active);
+        let idle = inactive.min(store.now().saturating_sub(group.attempt_of(name)));
+        let pending = group.pending.count_of(name);
+        write_map(out, &[("name", &name), ("pending", &pending), ("idle", &idle), ("inactive", &inactive)]);
     }
     Ok(())
 }
@@ -85,11 +87,12 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
         write_fields(out, &[("pel-count", &group.pending.len()), ("pending", &pending)]);
         out.bulk(b"consumers");
         out.array(group.consumers().len());
-        for (name, seen) in group.consumers() {
+        for (name, active) in group.consumers() {
+            let seen = active.max(group.attempt_of(name));
             let own = group.pending.of(name, Id::MIN).take(max);
             let own: Vec<_> = own.map(|one| (one.id, one.time, one.count)).collect();
-            out.map(4);
-            write_fields(out, &[("name", &name), ("seen-time", &seen)]);
+            out.map(5);
+            write_fields(out, &[("name", &name), ("seen-time", &seen), ("active-time", &active)]);
             write_fields(out, &[("pel-count", &group.pending.count_of(name)), ("pending", &own)]);
         }
     }

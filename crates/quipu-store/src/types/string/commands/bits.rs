@@ -57,28 +57,30 @@ pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Returns the bits between two ends, negative ones from the string's end. A unit is a byte or a bit.
-fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<usize>> {
-    let width = match unit {
-        [] => 8,
-        [unit] if is(unit, "byte") => 8,
-        [unit] if is(unit, "bit") => 1,
-        _ => return Err(ErrorReply::SYNTAX),
-    };
+fn range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize> {
     let units = string_range(length * 8 / width, start, end);
-    Ok(units.start * width..units.end * width)
+    units.start * width..units.end * width
+}
+
+/// Returns the number of bits in the optional unit `BYTE` or `BIT`.
+fn width_of(unit: &[&[u8]]) -> Result<usize> {
+    match unit {
+        [] => Ok(8),
+        [unit] if is(unit, "byte") => Ok(8),
+        [unit] if is(unit, "bit") => Ok(1),
+        _ => Err(ErrorReply::SYNTAX),
+    }
 }
 
 pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(string) = string_text(store, args[0])? else { return reply(out, 0_i64) };
-    let bits = match &args[1..] {
-        [] => 0..8 * string.len(),
-        [start, end, unit @ ..] if unit.len() <= 1 => {
-            let ends = [integer(start)?, integer(end)?];
-            let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
-            if is_reversed { 0..0 } else { range(ends, unit, string.len())? }
-        }
+    let (ends, width) = match &args[1..] {
+        [] => ([0, -1], 8),
+        [start, end, unit @ ..] if unit.len() <= 1 => ([integer(start)?, integer(end)?], width_of(unit)?),
         _ => return Err(ErrorReply::SYNTAX),
     };
+    let Some(string) = string_text(store, args[0])? else { return reply(out, 0_i64) };
+    let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
+    let bits = if is_reversed { 0..0 } else { range(ends, width, string.len()) };
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
     // The first and the last byte can have bits outside of the range.
@@ -90,18 +92,14 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 
 pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_one = as_bit(integer(args[1])?).ok_or("ERR The bit argument must be 1 or 0.")?;
-    let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
-    let (bits, has_end) = match &args[2..] {
-        [] => (0..8 * string.len(), false),
-        [start] => (range([integer(start)?, -1], &[], string.len())?, false),
-        [start, end, unit @ ..] => {
-            let start = integer(start)?;
-            if unit.len() > 1 || unit.iter().any(|unit| !is(unit, "bit") && !is(unit, "byte")) {
-                return Err(ErrorReply::SYNTAX);
-            }
-            (range([start, integer(end)?], unit, string.len())?, true)
-        }
+    let (start, width, end) = match &args[2..] {
+        [] => (0, 8, None),
+        [start] => (integer(start)?, 8, None),
+        [start, end, unit @ ..] if unit.len() <= 1 => (integer(start)?, width_of(unit)?, Some(integer(end)?)),
+        _ => return Err(ErrorReply::SYNTAX),
     };
+    let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
+    let bits = range([start, end.unwrap_or(-1)], width, string.len());
     let found = (bits.start / 8..bits.end.div_ceil(8)).step_by(SEARCHED).find_map(|from| {
         let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
         let before = 8 * from;
@@ -109,7 +107,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         find(&part, &bits, is_one).map(|at| before + at)
     });
     // The string goes on with zeros, unless the client has named its end.
-    let found = found.or_else(|| (!is_one && !has_end && !bits.is_empty()).then_some(bits.end));
+    let found = found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
     reply(out, found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1))
 }
 
