@@ -83,6 +83,18 @@ impl WaitingClients {
         self.waiting.len()
     }
 
+    /// Returns the number of keys whose deletion would end a wait: those of `XREADGROUP`.
+    pub(crate) fn keys_awaited_by_groups(&self) -> usize {
+        let mut keys = BTreeSet::new();
+        for (_, task) in self.blocked.values() {
+            let name = task.commands.first().and_then(|args| args.first());
+            if name.is_some_and(|name| name.eq_ignore_ascii_case(b"xreadgroup")) {
+                keys.extend(task.sources().into_iter().map(|key| (task.database, key)));
+            }
+        }
+        keys.len()
+    }
+
     pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
         self.count(&task, 1);
         self.blocked.insert(number, (Rc::clone(client), task));

@@ -164,6 +164,10 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     info.add("watching_clients", global.clients.iter().filter(|client| client.is_watching()).count());
     info.add("total_watched_keys", shards.sum(|shard| shard.site.store.watches.count_watched() as u64));
     info.add("total_blocking_keys", shards.sum(|shard| shard.requests.blocking_keys() as u64));
+    info.add(
+        "total_blocking_keys_on_nokey",
+        shards.sum(|shard| shard.requests.keys_awaited_by_groups() as u64),
+    );
 }
 
 fn memory(server: &Server, info: &mut Info) {

@@ -41,6 +41,7 @@ fn nobody_waits_for_a_group_that_is_gone() {
         let mut waiting = tokyo.client();
         waiting.send(b"XREADGROUP GROUP g c BLOCK 0 STREAMS x >\r\n");
         client.until("INFO clients", |info| info.contains("clients_waiting_at_home:1\\r"));
+        assert_eq!(tokyo.info("total_blocking_keys_on_nokey"), 1);
         client.call(removal);
         let reply = waiting.reply();
         let code = if removal.starts_with("SET") { "-WRONGTYPE " } else { "-NOGROUP " };
