@@ -1,5 +1,5 @@
 # /// script
-# dependencies = ["redis-om==0.3.5", "pydantic==2.10.6"]
+# dependencies = ["redis-om==1.2.0", "pydantic==2.14.4"]
 # ///
 """redis-om: objects as hashes, without searching"""
 
@@ -9,11 +9,15 @@ from races import race_cache
 from sites import OTHER, URL, until
 
 
-class Customer(HashModel):
+class Person(HashModel):
     """An object that is stored as a hash."""
 
     name: str
     age: int
+
+
+class Customer(Person, index=True):
+    """The objects at the first site."""
 
     class Meta:
         """The first site."""
@@ -27,12 +31,15 @@ customer.save()
 assert Customer.get(customer.pk).age == 38
 there = get_redis_connection(url=OTHER, decode_responses=True)
 until(lambda: there.hget(customer.key(), "name") == "Brookins")
+customer.expire_field("age", 1)
+until(lambda: there.hget(customer.key(), "age") is None)
+assert there.hget(customer.key(), "name") == "Brookins"
 customer.expire(100)
 Customer.delete(customer.pk)
 until(lambda: not there.exists(customer.key()))
 
 
-class RemoteCustomer(Customer):
+class RemoteCustomer(Person, index=True):
     """The same objects at the other site."""
 
     class Meta:
