@@ -101,7 +101,13 @@ impl Bucket {
                 max_bytes: log.max_bytes,
                 ..Default::default()
             };
-            context.create_object_store(config).await.map_err(failed(NO_BUCKET))?
+            context.create_object_store(config).await.map_err(|error| match failed(NO_BUCKET)(error) {
+                problem if log.max_bytes > 0 => NatsError::new(format!(
+                    "{problem}; it needs {} bytes, like the log: see --shared-log-max-bytes",
+                    log.max_bytes
+                )),
+                problem => problem,
+            })?
         };
         Ok(Self {
             name: name.to_owned(),

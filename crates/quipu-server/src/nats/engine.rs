@@ -16,11 +16,10 @@ use tokio::sync::{Mutex, watch};
 use super::bucket::Bucket;
 use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
-use super::login::add_credentials;
+use super::login::{add_credentials, log_in};
 use super::provision;
 use super::traffic::{MAX_WAIT, Traffic};
 use crate::config::network::{SharedLog, Tls};
-use crate::net::pem::certificate_problem;
 use crate::slots::Range;
 
 /// The name of the shared log if its address has none.
@@ -219,10 +218,7 @@ async fn open(
     let servers: Vec<ServerAddr> =
         servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
     let options = add_credentials(options, settings, tls, &servers)?;
-    let client = options.connect(servers).await.map_err(|error| match certificate_problem(&error) {
-        Some(problem) => NatsError::new(format!("no TLS with NATS: {problem}; see --tls-ca-cert-file")),
-        None => failed("no connection to NATS")(error),
-    })?;
+    let client = log_in(options, servers).await?;
     let max = client.max_payload();
     if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(

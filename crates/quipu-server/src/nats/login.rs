@@ -1,10 +1,11 @@
 //! Authentication at NATS: passwords, tokens, nkeys, JWTs and client certificates.
 
-use async_nats::{ConnectOptions, ServerAddr};
+use async_nats::{Client, ConnectErrorKind, ConnectOptions, ServerAddr};
 
 use super::engine::decode;
-use super::error::NatsError;
+use super::error::{NatsError, failed};
 use crate::config::network::{SharedLog, Tls};
+use crate::net::pem::certificate_problem;
 use crate::net::tls::nats_config;
 
 /// Adds all configured credentials. The files are read for each connection, so they can be renewed.
@@ -32,4 +33,34 @@ pub(super) fn add_credentials(
         options = options.tls_client_config(nats_config(tls).map_err(NatsError::new)?);
     }
     Ok(options)
+}
+
+/// Connects to one of the servers.
+///
+/// NATS normally greets before TLS begins. With `handshake_first`, or behind a proxy that terminates TLS, it
+/// stays silent instead, so a second attempt begins with TLS.
+pub(super) async fn log_in(
+    mut options: ConnectOptions,
+    servers: Vec<ServerAddr>,
+) -> Result<Client, NatsError> {
+    let mut can_retry = servers.iter().all(ServerAddr::tls_required);
+    loop {
+        let error = match options.clone().connect(&servers).await {
+            Ok(client) => return Ok(client),
+            Err(error) => error,
+        };
+        let text = error.to_string();
+        let was_silent = error.kind() == ConnectErrorKind::TimedOut || text.contains("expected INFO");
+        if was_silent && std::mem::take(&mut can_retry) {
+            options = options.tls_first();
+            continue;
+        }
+        return Err(match certificate_problem(&error) {
+            _ if text.contains("CertificateRequired") => NatsError::new(
+                "NATS requires a client certificate: set --tls-client-cert-file and --tls-client-key-file",
+            ),
+            Some(problem) => NatsError::new(format!("no TLS with NATS: {problem}; see --tls-ca-cert-file")),
+            None => failed("no connection to NATS")(error),
+        });
+    }
 }

@@ -59,6 +59,8 @@ fn sites_trust_a_private_authority_and_present_certificates() {
     let log = format!("--shared-log tls://localhost:{port}");
     Process::serve(&dir, &format!("--port 0 {log}"))
         .until_reported("not signed by a trusted CA; see --tls-ca-cert-file");
+    Process::serve(&dir, &format!("--port 0 --data anonymous {log} --tls-ca-cert-file ca.crt"))
+        .until_reported("NATS requires a client certificate");
     replicates(
         &dir,
         &format!(
@@ -102,4 +104,17 @@ fn streams_get_a_size_if_the_account_requires_one() {
         .until_reported("see --shared-log-max-bytes");
     replicates(&dir, &log);
     replicates(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
+}
+
+/// NATS 2.9 lacks `handshake_first`, so OpenSSL plays a server that waits for TLS.
+#[test]
+fn a_site_begins_with_tls_if_nats_does_not_greet() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    certificates(&dir.0, &["server"]);
+    let options = format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
+    let mut silent = Process::of_tool(&dir, "openssl", &options);
+    silent.client(port);
+    let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");
+    let _site = Process::serve(&dir, &options);
+    silent.until_reported("CONNECTION ESTABLISHED");
 }
