@@ -223,6 +223,9 @@ pub(crate) struct Proto {
     pub(crate) captures: Box<[Capture]>,
     pub(crate) parameters: u8,
     pub(crate) has_varargs: bool,
+    /// True for a function without instructions whose first capture is a function of Rust. It calls that one with its other
+    /// captures, and then its own arguments.
+    pub(crate) is_bound: bool,
     /// Number of registers.
     pub(crate) registers: u8,
     /// The text in the program that an operand of an instruction comes from, for errors.
@@ -233,7 +236,7 @@ pub(crate) struct Proto {
 }
 
 impl Proto {
-    /// Creates a function without instructions.
+    /// Creates a [bound](Self::is_bound) function.
     pub(crate) fn empty(meter: &Rc<Meter>) -> Self {
         Self {
             code: Box::default(),
@@ -241,8 +244,10 @@ impl Proto {
             constants: Box::default(),
             protos: Box::default(),
             captures: Box::default(),
-            parameters: 0,
+            // No call has this many arguments, so none takes the shortcut of the inner loop.
+            parameters: ALL - 1,
             has_varargs: false,
+            is_bound: true,
             registers: 0,
             names: Box::default(),
             source: Rc::default(),

@@ -98,6 +98,7 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
         captures: function.captures.iter().map(capture).collect(),
         parameters: function.parameters.len() as u8,
         has_varargs: function.has_varargs,
+        is_bound: false,
         registers: compiler.registers,
         names: compiler.names.into(),
         source: Rc::clone(unit.source),

@@ -46,7 +46,7 @@
 //! - `machine.rs`, `machine/`, `thread.rs`: their execution. `machine/fast.rs` is the inner loop.
 //! - `native.rs`: functions of Rust. `task.rs`: those that pause.
 //! - `value.rs`, `text.rs`, `table.rs`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
-//! - `library/`: one file for each library. `library/prelude.lua`: the functions that call others.
+//! - `library/`: one file for each library. `library/prelude.lua`: functions that call others.
 
 #![allow(
     clippy::cast_possible_truncation,

@@ -16,7 +16,7 @@ mod strings;
 mod tables;
 
 use crate::machine::{Error, Host, Machine, Progress};
-use crate::native::{Call, Kind, Native};
+use crate::native::{Call, Native};
 use crate::table::Table;
 use crate::value::Value;
 
@@ -32,10 +32,8 @@ pub(crate) struct Settings {
 }
 
 /// Functions that only the prelude can call, as its arguments.
-static HIDDEN: [Native; 7] = [
-    Native::new("gmatch", strings::next_match),
+static HIDDEN: [Native; 5] = [
     Native::new("gsub", strings::gsub),
-    Native::special("resume", Kind::Wrapped),
     Native::new("error", base::error_for_caller),
     Native::new("sort", tables::length_to_sort),
     Native::new("new", json::new_instance),
@@ -78,6 +76,7 @@ pub(crate) fn install(machine: &mut Machine) {
     set(&library("cjson"), "null", Value::Null);
     set(&library("cjson"), "_NAME", machine.maker().text(b"cjson"));
     set(&library("cjson"), "_VERSION", machine.maker().text(b"2.1.0"));
+    set(&library("string"), "gfind", library("string").get_text(b"gmatch"));
     set(&machine.shared.strings, "__index", Value::Table(library("string")));
     let program = machine.compile(PRELUDE, "").expect("the prelude is valid");
     let hidden: Vec<_> = HIDDEN.iter().map(Value::Native).collect();

@@ -36,7 +36,7 @@ pub struct Machine {
     parents: Vec<Parent>,
     /// The library call that has paused.
     paused: Option<Box<Paused>>,
-    /// The function of threads that have not begun.
+    /// The function of threads that have not begun. Bound functions share its prototype.
     idle: Rc<Closure>,
     /// The values that the owner holds between programs.
     kept: Vec<Value>,
@@ -76,16 +76,12 @@ struct Parent {
 
 /// A compiled program.
 #[derive(Clone)]
-pub struct Program(Rc<Proto>);
+pub struct Program(Rc<Closure>);
 
 impl Program {
     /// Returns the program as a function, for other programs.
     pub fn function(&self) -> Value {
-        Value::Function(self.closure())
-    }
-
-    fn closure(&self) -> Rc<Closure> {
-        Closure::new(Rc::clone(&self.0), Box::default())
+        Value::Function(Rc::clone(&self.0))
     }
 }
 
@@ -169,7 +165,8 @@ impl Machine {
 
     /// Compiles a program. Errors show `name` and a line.
     pub fn compile(&self, program: &[u8], name: &str) -> Result<Program, String> {
-        compile(program, &name.into(), self.shared.names.all(), &self.shared.meter).map(Program)
+        let proto = compile(program, &name.into(), self.shared.names.all(), &self.shared.meter)?;
+        Ok(Program(Closure::new(proto, Box::default())))
     }
 
     /// Begins a program that may use this many bytes. `seed` decides what `math.random` returns.
@@ -184,10 +181,9 @@ impl Machine {
         self.shared.meter.allow(bytes);
         self.settings = library::Settings { random: seed, ..Default::default() };
         (self.is_over, self.is_stopped, self.steps) = (false, false, 0);
-        let closure = program.closure();
-        self.thread.stack.push(Value::Function(Rc::clone(&closure)));
+        self.thread.stack.push(Value::Nil);
         self.thread.stack.extend_from_slice(arguments);
-        let entered = self.enter(closure, 0, arguments.len(), Then::End);
+        let entered = self.enter(Rc::clone(&program.0), 0, arguments.len(), Then::End);
         debug_assert!(entered.is_ok(), "there is room for the first call");
     }
 
@@ -275,9 +271,10 @@ impl Machine {
                 result = self.continue_native(host, paused);
                 continue;
             }
-            result = match self.run_fast(&mut fuel) {
+            result = match fast::run(&mut self.thread, &self.shared, &mut fuel) {
                 None => break,
                 Some(Op::Call { at, arguments, results }) => self.call_at(host, at, arguments, results),
+                Some(Op::ForCall { at, results }) => self.for_call(host, at, results),
                 Some(Op::Return { at, count }) => self.give_back(host, at, count),
                 Some(other) => self.step(host, other),
             };
@@ -311,7 +308,6 @@ impl Machine {
             Op::TailCall { at, arguments } => self.tail_call(host, at, arguments)?,
             Op::Varargs { to, count } => self.varargs(to, count),
             Op::ForBegin { at, to } => self.for_begin(at, to)?,
-            Op::ForCall { at, results } => self.for_call(host, at, results)?,
             Op::Table { to, list, entries } => self.new_table(to, list, entries),
             Op::Extend { at, count, first } => self.extend(at, count, first),
             Op::Function { to, index } => self.new_function(to, index),

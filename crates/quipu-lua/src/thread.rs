@@ -141,13 +141,14 @@ impl Thread {
     /// Returns the innermost call.
     #[inline]
     pub(crate) fn frame(&self) -> &Frame {
-        self.frames.last().expect("the first call never ends")
+        &self.frames[self.frames.len() - 1]
     }
 
     /// Returns the innermost call and the stack, to change them.
     #[inline]
     pub(crate) fn frame_and_stack(&mut self) -> (&mut Frame, &mut [Value]) {
-        (self.frames.last_mut().expect("the first call never ends"), &mut self.stack)
+        let last = self.frames.len() - 1;
+        (&mut self.frames[last], &mut self.stack)
     }
 
     /// Sets the next instruction.
@@ -155,22 +156,14 @@ impl Thread {
         self.frame_and_stack().0.pc = to;
     }
 
-    /// Begins the call of the value at a position, if it is a function of Lua with this many parameters and the stack is long
-    /// enough. Returns false otherwise.
+    /// Takes the value at a position if it is a function of Lua with this many parameters, and there is room for its call.
     #[inline(always)]
-    pub(crate) fn try_call(&mut self, at: usize, arguments: u8, results: u8) -> bool {
+    pub(crate) fn take_callee(&mut self, at: usize, arguments: u8) -> Option<Rc<Closure>> {
         let room = self.stack.len().min(STACK);
-        if let Some(slot) = self.stack.get_mut(at)
-            && let Value::Function(closure) = slot
-            && closure.proto.parameters == arguments
-            && at + usize::from(closure.proto.registers) < room
-            && self.frames.len() <= CALLS
-            && let Some(closure) = slot.take_function()
-        {
-            self.push(closure, at + 1, 0, Then::Store { to: at, count: results });
-            return true;
-        }
-        false
+        let slot = self.stack.get_mut(at)?;
+        let Value::Function(closure) = slot else { return None };
+        let fits = at + usize::from(closure.proto.registers) < room && self.frames.len() <= CALLS;
+        if fits && closure.proto.parameters == arguments { slot.take_function() } else { None }
     }
 
     /// Begins a call.

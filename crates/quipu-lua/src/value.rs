@@ -153,8 +153,8 @@ impl Value {
         #[inline(never)]
         fn drop_counted(value: Value) {
             match value {
-                Value::Table(table) => drop(table),
                 Value::Text(text) => drop(text),
+                Value::Table(table) => drop(table),
                 other => drop(other),
             }
         }

@@ -37,9 +37,11 @@ pub(super) const COROUTINES: &[Native] = &[
     Native::special("resume", Kind::Resume),
     Native::new("running", running),
     Native::new("status", status),
+    Native::new("wrap", wrap),
     Native::special("yield", Kind::Yield),
 ];
 
+static WRAPPED: Native = Native::special("resume", Kind::Wrapped);
 static NEXT: Native = Native::special("next", Kind::Next(next));
 static NEXT_INDEX: Native = Native::special("ipairs", Kind::NextIndex(next_index));
 
@@ -269,12 +271,21 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn create(call: &mut Call<'_>) -> Result<(), Error> {
-    let function = call.get(0).clone();
-    if !matches!(function, Value::Function(_)) {
-        return Err(call.bad_argument(0, "Lua function expected"));
-    }
-    call.give(call.machine.new_coroutine(function));
+    call.give(coroutine(call)?);
     Ok(())
+}
+
+fn wrap(call: &mut Call<'_>) -> Result<(), Error> {
+    call.give(call.machine.bind([Value::Native(&WRAPPED), coroutine(call)?].into()));
+    Ok(())
+}
+
+/// Creates a coroutine for the first argument.
+fn coroutine(call: &Call<'_>) -> Result<Value, Error> {
+    match call.get(0) {
+        function @ Value::Function(_) => Ok(call.machine.new_coroutine(function.clone())),
+        _ => Err(call.bad_argument(0, "Lua function expected")),
+    }
 }
 
 fn running(call: &mut Call<'_>) -> Result<(), Error> {

@@ -1,12 +1,6 @@
-local next_match, gsub, resume, fail, length_to_sort, new_json, choose_json = ...
+local gsub, fail, length_to_sort, new_json, choose_json = ...
 local type, next = type, next
-local loadstring, concat, create = loadstring, table.concat, coroutine.create
-
-function string.gmatch(text, pattern)
-  local cursor = {0}
-  return function() return next_match(text, pattern, cursor) end
-end
-string.gfind = string.gmatch
+local loadstring, concat = loadstring, table.concat
 
 function string.gsub(text, pattern, replacement, most)
   if type(replacement) == 'table' then
@@ -85,11 +79,6 @@ function load(read, name)
     parts[#parts + 1] = part
   end
   return loadstring(concat(parts), name or '=(load)')
-end
-
-function coroutine.wrap(body)
-  local thread = create(body)
-  return function(...) return resume(thread, ...) end
 end
 
 -- Returns a copy of the library with settings of its own.

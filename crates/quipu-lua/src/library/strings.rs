@@ -29,6 +29,7 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("dump", dump),
     Native::new("find", find),
     Native::new("format", format),
+    Native::new("gmatch", gmatch),
     Native::new("len", len),
     Native::new("lower", lower),
     Native::new("match", match_text),
@@ -216,8 +217,18 @@ impl Wanted {
     }
 }
 
-/// Returns the captures of the next match, for `gmatch`. The third argument is a list with the position from 0, which moves.
-pub(super) fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
+fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
+    static NEXT_MATCH: Native = Native::new("gmatch", next_match);
+    let (text, pattern, cursor) = (call.text(0)?, call.text(1)?, call.maker().table(1, 0));
+    cursor.push(Value::from(0.0));
+    call.give(
+        call.machine.bind([Value::Native(&NEXT_MATCH), text.into(), pattern.into(), cursor.into()].into()),
+    );
+    Ok(())
+}
+
+/// Returns the captures of the next match. The third argument is a list with the position from 0, which moves.
+fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
     let cursor = call.table(2)?;
     let Some(first) = cursor.with_list(|list| list[0].take().number()) else { return Ok(()) };
     search_from(call, first as usize, Wanted::Next(cursor))

@@ -44,11 +44,14 @@ impl Machine {
         &mut self,
         host: &mut dyn Host,
         at: usize,
-        count: usize,
+        mut count: usize,
         results: u8,
     ) -> Result<(), Error> {
         if let Some(closure) = self.thread.stack[at].take_function() {
-            return self.enter(closure, at, count, Then::Store { to: at, count: results });
+            if !closure.proto.is_bound {
+                return self.enter(closure, at, count, Then::Store { to: at, count: results });
+            }
+            count = self.unbind(&closure, at, count);
         }
         match self.thread.stack[at] {
             Value::Native(&Native { name, kind: Kind::Plain(run) }) => {
@@ -75,10 +78,8 @@ impl Machine {
         self.shared.meter.count(NATIVE_STEPS + count + results);
         result?;
         if let Some(task) = paused {
-            return self.wait(
-                host,
-                Box::new(Paused { task, at, count, then: Then::Store { to: at, count: wanted } }),
-            );
+            let then = Then::Store { to: at, count: wanted };
+            return self.wait(host, Box::new(Paused { task, at, count, then }));
         }
         self.store(at + 1 + count, results, at, wanted);
         Ok(())
@@ -101,8 +102,10 @@ impl Machine {
         let (closure, to) = (Rc::clone(closure), self.thread.frame().begin());
         self.shared.meter.count(count / 4);
         (0..count).for_each(|index| self.thread.shift(at + 1 + index, to + 1 + index));
-        let then = self.thread.leave().unwrap_or(Then::End);
-        self.enter(closure, to, count, then)
+        let (base, rest) = self.place_registers(&closure.proto, to, count)?;
+        let (frame, _) = self.thread.frame_and_stack();
+        (frame.closure, frame.pc, frame.base, frame.rest) = (closure, 0, base, rest);
+        Ok(())
     }
 
     /// Begins a call of a function of Lua. Its arguments become its first registers.
@@ -114,18 +117,25 @@ impl Machine {
         count: usize,
         then: Then,
     ) -> Result<(), Error> {
-        let parameters = usize::from(closure.proto.parameters);
-        let rest = if count == parameters { 0 } else { self.adjust(at, count, &closure.proto) };
+        let (base, rest) = self.place_registers(&closure.proto, at, count)?;
+        self.thread.push(closure, base, rest, then);
+        Ok(())
+    }
+
+    /// Makes room for the registers of a call. Returns the position of the first, and the number of additional arguments.
+    #[inline(always)]
+    fn place_registers(&mut self, proto: &Proto, at: usize, count: usize) -> Result<(usize, usize), Error> {
+        let parameters = usize::from(proto.parameters);
+        let rest = if count == parameters { 0 } else { self.adjust(at, count, proto) };
         let base = at + 1 + if rest > 0 { count } else { 0 };
-        let end = base + usize::from(closure.proto.registers);
+        let end = base + usize::from(proto.registers);
         if self.thread.frames.len() > CALLS || end > STACK {
             return Err(self.fault("stack overflow"));
         }
         if self.thread.stack.len() < end {
             self.thread.grow(end);
         }
-        self.thread.push(closure, base, rest, then);
-        Ok(())
+        Ok((base, rest))
     }
 
     /// Adds missing arguments, or moves the parameters behind the additional ones. Returns the number of those.
@@ -140,6 +150,19 @@ impl Machine {
         count - parameters
     }
 
+    /// Creates a function that calls the first value, a function of Rust, with the others before its own arguments.
+    pub(crate) fn bind(&self, values: Box<[Value]>) -> Value {
+        Value::Function(Closure::new(Rc::clone(&self.idle.proto), values))
+    }
+
+    /// Replaces a bound function by its captures. Returns the new number of arguments.
+    fn unbind(&mut self, closure: &Closure, at: usize, count: usize) -> usize {
+        let added = closure.captures.len() - 1;
+        (at + 1..at + 1 + count).rev().for_each(|from| self.thread.shift(from, from + added));
+        (at..).zip(&closure.captures).for_each(|(to, value)| self.thread.write(to, value.clone()));
+        count + added
+    }
+
     /// Calls any value, with the arguments after it.
     pub(super) fn call(
         &mut self,
@@ -151,6 +174,10 @@ impl Machine {
         for _ in 0..MAX_NATIVE_CALLS {
             let native = match &self.thread.stack[at] {
                 Value::Native(native) => *native,
+                Value::Function(closure) if closure.proto.is_bound => {
+                    count = self.unbind(&Rc::clone(closure), at, count);
+                    continue;
+                }
                 Value::Function(closure) => return self.enter(Rc::clone(closure), at, count, then),
                 other => {
                     let function = self.event(other, Event::Call);
@@ -256,23 +283,28 @@ impl Machine {
         }
     }
 
-    /// Calls a function with arguments that are not on the stack yet.
+    /// Calls a metamethod with two arguments, or three.
     pub(super) fn call_event(
         &mut self,
         host: &mut dyn Host,
         function: Value,
-        arguments: &mut [Value],
+        first: Value,
+        second: Value,
+        third: Option<Value>,
         then: Then,
     ) -> Result<(), Error> {
-        let at = self.thread.frame().end();
-        (at + 1..).zip(&mut *arguments).for_each(|(at, argument)| self.thread.write(at, argument.take()));
-        match function {
-            Value::Function(closure) => self.enter(closure, at, arguments.len(), then),
-            other => {
-                self.thread.write(at, other);
-                self.call(host, at, arguments.len(), then)
-            }
+        let (at, count) = (self.thread.frame().end(), 2 + usize::from(third.is_some()));
+        self.thread.write(at, function);
+        self.thread.write(at + 1, first);
+        self.thread.write(at + 2, second);
+        if let Some(third) = third {
+            self.thread.write(at + 3, third);
         }
+        if let Some(closure) = self.thread.take_callee(at, count as u8) {
+            self.thread.push(closure, at + 1, 0, then);
+            return Ok(());
+        }
+        self.call(host, at, count, then)
     }
 
     #[inline(always)]
@@ -426,7 +458,7 @@ impl Machine {
             let state = if child.status.get() == Status::Dead { "dead" } else { "non-suspended" };
             let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
-                let error = self.fault(&text);
+                let error = Error::new(self.maker().text(text.as_bytes()));
                 return self.fail(host, then, error);
             }
             self.thread.write(at, Value::False);

@@ -5,10 +5,10 @@
 //! implements all cases.
 
 use super::operators::{modulo, power};
-use super::{Event, Machine, Shared};
+use super::{Event, Shared};
 use crate::code::{CONSTANTS, Op, Proto};
 use crate::native::Kind;
-use crate::thread::Frame;
+use crate::thread::{Frame, Then, Thread};
 use crate::value::{Closure, Value};
 
 /// `None` if an instruction is left to the machine. It has then changed nothing.
@@ -26,43 +26,36 @@ struct Activation<'a> {
     shared: &'a Shared,
 }
 
-impl Machine {
-    /// Runs instructions while there is fuel. Returns the first one that is left to the machine.
-    #[inline(always)]
-    pub(super) fn run_fast(&mut self, fuel: &mut i64) -> Option<Op> {
-        loop {
-            let (frame, stack) = self.thread.frame_and_stack();
-            let (closure, proto) = (&*frame.closure, &*frame.closure.proto);
-            let registers = &mut stack[frame.base..frame.base + usize::from(proto.registers)];
-            let mut call = Activation {
-                registers,
-                closure,
-                proto,
-                code: &proto.code,
-                pc: frame.pc,
-                fuel: *fuel,
-                shared: &self.shared,
-            };
-            call.run();
-            (frame.pc, *fuel) = (call.pc, call.fuel);
-            if call.fuel < 0 {
-                return None;
+/// Runs instructions while there is fuel. Returns the first one that is left to the machine.
+#[inline(always)]
+pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Option<Op> {
+    loop {
+        let (frame, stack) = thread.frame_and_stack();
+        let (closure, proto) = (&*frame.closure, &*frame.closure.proto);
+        let registers = &mut stack[frame.base..frame.base + usize::from(proto.registers)];
+        let mut call =
+            Activation { registers, closure, proto, code: &proto.code, pc: frame.pc, fuel: *fuel, shared };
+        call.run();
+        (frame.pc, *fuel) = (call.pc, call.fuel);
+        if call.fuel < 0 {
+            return None;
+        }
+        // The most frequent calls and returns need none of the machine's checks.
+        let Frame { base, to, wanted, .. } = *frame;
+        match call.code[call.pc - 1] {
+            Op::Call { at, arguments, results } => {
+                let to = base + usize::from(at);
+                let Some(closure) = thread.take_callee(to, arguments) else {
+                    return Some(Op::Call { at, arguments, results });
+                };
+                thread.push(closure, to + 1, 0, Then::Store { to, count: results });
             }
-            // The most frequent calls and returns need none of the machine's checks.
-            let Frame { base, to, wanted, .. } = *frame;
-            match call.code[call.pc - 1] {
-                Op::Call { at, arguments, results } => {
-                    if !self.thread.try_call(base + usize::from(at), arguments, results) {
-                        return Some(Op::Call { at, arguments, results });
-                    }
-                }
-                Op::Return { at, count: 1 } if wanted == 1 => {
-                    self.thread.shift(base + usize::from(at), to);
-                    self.thread.pop();
-                }
-                Op::Return { count: 0, .. } if wanted == 0 => self.thread.pop(),
-                ref other => return Some(*other),
+            Op::Return { at, count: 1 } if wanted == 1 => {
+                thread.shift(base + usize::from(at), to);
+                thread.pop();
             }
+            Op::Return { count: 0, .. } if wanted == 0 => thread.pop(),
+            ref other => return Some(*other),
         }
     }
 }

@@ -45,7 +45,7 @@ impl Machine {
             return Err(self.wrong_operand("perform arithmetic on", operand, wrong));
         }
         let to = self.thread.frame().base + usize::from(to);
-        self.call_event(host, function, &mut [left, right], Then::Store { to, count: 1 })
+        self.call_event(host, function, left, right, None, Then::Store { to, count: 1 })
     }
 
     fn binary_event(&self, left: &Value, right: &Value, event: Event) -> Value {
@@ -99,7 +99,7 @@ impl Machine {
             let (operand, wrong) = if is_left { (count - 2, &left) } else { (count - 1, &right) };
             return Err(self.wrong_operand("concatenate", operand, wrong));
         }
-        self.call_event(host, function, &mut [left, right], Then::Concat { to, from, count: count - 1 })
+        self.call_event(host, function, left, right, None, Then::Concat { to, from, count: count - 1 })
     }
 
     /// Skips the next instruction unless a comparison has the wanted result.
@@ -113,8 +113,8 @@ impl Machine {
         let is_same = left.is_same(right);
         let function = self.event(left, Event::Eq);
         if !is_same && !function.is_nil() && function.is_same(&self.event(right, Event::Eq)) {
-            let mut arguments = [left.clone(), right.clone()];
-            return self.call_event(host, function, &mut arguments, Then::Compare { is });
+            let (left, right) = (left.clone(), right.clone());
+            return self.call_event(host, function, left, right, None, Then::Compare { is });
         }
         self.decide(is_same, is);
         Ok(())
@@ -140,13 +140,13 @@ impl Machine {
             (!function.is_nil() && function.is_same(&self.event(&right, event))).then_some(function)
         };
         if let Some(function) = common(event) {
-            return self.call_event(host, function, &mut [left, right], Then::Compare { is });
+            return self.call_event(host, function, left, right, None, Then::Compare { is });
         }
         if event == Event::Le
             && let Some(function) = common(Event::Lt)
         {
             // x <= y is not y < x.
-            return self.call_event(host, function, &mut [right, left], Then::Compare { is: !is });
+            return self.call_event(host, function, right, left, None, Then::Compare { is: !is });
         }
         let (one, other) = (left.type_name(), right.type_name());
         Err(self.fault(&if one == other {

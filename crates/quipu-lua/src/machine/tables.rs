@@ -87,7 +87,7 @@ impl Machine {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
                     let to = self.thread.frame().base + usize::from(to);
-                    return self.call_event(host, event, &mut [object, key], Then::Store { to, count: 1 });
+                    return self.call_event(host, event, object, key, None, Then::Store { to, count: 1 });
                 }
                 other => object = other,
             }
@@ -123,7 +123,7 @@ impl Machine {
             match event {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
-                    return self.call_event(host, event, &mut [object, key, value], Then::Ignore);
+                    return self.call_event(host, event, object, key, Some(value), Then::Ignore);
                 }
                 other => object = other,
             }
@@ -199,6 +199,7 @@ impl Machine {
         Ok(())
     }
 
+    #[inline(never)]
     pub(super) fn for_call(&mut self, host: &mut dyn Host, at: u8, results: u8) -> Result<(), Error> {
         let first = self.thread.frame().base + usize::from(at);
         let (state, call) = self.thread.stack[first..first + 6].split_at_mut(3);
