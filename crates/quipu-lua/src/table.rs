@@ -426,7 +426,44 @@ impl Parts {
         self.entries.push((key.clone(), value));
         if self.entries.len() > FEW {
             self.extend_index(meter);
+            if self.entries.len() == self.entries.capacity() && self.filter & OTHER_KEYS != 0 {
+                self.absorb_integers(meter);
+            }
         }
+    }
+
+    /// Lengthens the list as far as entries fill more than half of the new part, and moves them there. Arrays that begin
+    /// at 2, or are filled out of order, would otherwise stay hashed.
+    fn absorb_integers(&mut self, meter: &Meter) {
+        let length = self.list.len();
+        let distance = |key: &Value| {
+            key.number().map(position).filter(|at| *at < u32::MAX as usize)?.checked_sub(length)
+        };
+        // The number of entries and the largest distance from the list, for the distances with each number of bits.
+        let mut groups = [(0, 0); u32::BITS as usize];
+        for distance in
+            self.entries.iter().filter(|(_, value)| !value.is_nil()).filter_map(|(key, _)| distance(key))
+        {
+            let (count, largest) = &mut groups[(distance + 1).ilog2() as usize];
+            (*count, *largest) = (*count + 1, distance.max(*largest));
+        }
+        let (mut total, mut added) = (0, 0);
+        for (count, largest) in groups {
+            total += count;
+            if count > 0 && total > FEW && 2 * total > largest + 1 {
+                added = largest + 1;
+            }
+        }
+        if added == 0 {
+            return;
+        }
+        self.list.resize_with(length + added, Value::default);
+        for (key, value) in &mut self.entries {
+            if let Some(slot) = distance(key).and_then(|distance| self.list.get_mut(length + distance)) {
+                slot.set(value.take());
+            }
+        }
+        self.move_to_list(meter);
     }
 
     /// Adds the entries that the index lacks. It has room for as many as `entries`.
@@ -488,7 +525,10 @@ impl Parts {
     }
 
     fn search_other(&self, key: &Value, meter: &Meter) -> Option<usize> {
-        self.position_of(|| hash(key, meter), |known| known.is_same(key))
+        let is_key = |known: &Value| {
+            key.number().map_or_else(|| known.is_same(key), |number| known.number() == Some(number))
+        };
+        self.position_of(|| hash(key, meter), is_key)
     }
 
     #[inline]

@@ -308,8 +308,6 @@ impl Clone for Value {
         #[inline(never)]
         fn clone_rare(value: &Value) -> Value {
             match value {
-                Value::False => Value::False,
-                Value::True => Value::True,
                 Value::Null => Value::Null,
                 Value::Thread(thread) => Value::Thread(Rc::clone(thread)),
                 Value::Variable(variable) => Value::Variable(Rc::clone(variable)),
@@ -326,6 +324,7 @@ impl Clone for Value {
             },
             Self::Number(number) => Self::Number(*number),
             Self::Native(native) => Self::Native(native),
+            Self::False | Self::True => self.is_true().into(),
             _ => clone_rare(self),
         }
     }

@@ -1,5 +1,7 @@
 //! The character classes of patterns, such as `.`, `%d` and `[^,]`.
 
+use memchr::memchr;
+
 /// The letters that name a class after `%`. The capital letter names the complement.
 const LETTERS: &[u8] = b"acdlpsuwxz";
 
@@ -81,6 +83,8 @@ impl<'a> Class<'a> {
         // The frequent variants have loops of their own, which do not test the variant for each byte.
         let found = match self {
             Self::Any => (!inside).then_some(0),
+            Self::Byte(own) if !inside => memchr(own, text),
+            Self::Set([own], true) if inside => memchr(*own, text),
             Self::Byte(own) => text.iter().position(|byte| (*byte == own) != inside),
             Self::Named(..) => text.iter().position(|byte| self.contains(*byte) != inside),
             Self::Set(set, is_complement) => {

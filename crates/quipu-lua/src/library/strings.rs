@@ -2,6 +2,7 @@
 
 use std::task::Poll;
 
+use memchr::memchr;
 use smallvec::smallvec;
 
 use super::format::format;
@@ -65,9 +66,10 @@ fn byte(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn char(call: &mut Call<'_>) -> Result<(), Error> {
-    let byte =
-        |index| u8::try_from(call.integer(index)?).map_err(|_| call.bad_argument(index, "invalid value"));
-    let text = (0..call.len()).map(byte).collect::<Result<Vec<u8>, Error>>()?;
+    let mut text = call.machine.shared.meter.buffer();
+    for index in 0..call.len() {
+        text.push(u8::try_from(call.integer(index)?).map_err(|_| call.bad_argument(index, "invalid value"))?);
+    }
     call.give_text(text)
 }
 
@@ -76,7 +78,7 @@ fn dump(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn len(call: &mut Call<'_>) -> Result<(), Error> {
-    let length = call.bytes(0)?.len();
+    let length = call.text(0)?.bytes().len();
     call.give(length as f64);
     Ok(())
 }
@@ -96,7 +98,7 @@ fn reverse(call: &mut Call<'_>) -> Result<(), Error> {
 /// Returns a changed copy of the first argument.
 fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
     let mut text = call.machine.shared.meter.buffer();
-    text.extend_from_slice(&call.bytes(0)?);
+    text.extend_from_slice(call.text(0)?.bytes());
     change(&mut text);
     call.give_text(text)
 }
@@ -140,10 +142,11 @@ async fn find_plain(maker: &Maker, text: &[u8], wanted: &[u8], mut at: usize) ->
     let Some(first) = wanted.first() else { return Some(at) };
     let last = text.len().checked_sub(wanted.len())?;
     while at <= last {
-        let skipped = text[at..=last].iter().take(CHUNK).take_while(|byte| *byte != first).count();
+        let chunk = &text[at..=last.min(at + CHUNK)];
+        let skipped = memchr(*first, chunk).unwrap_or(chunk.len());
         at += skipped;
         let same = wanted.iter().zip(&text[at..]).take_while(|(one, other)| one == other).count();
-        maker.work(1 + (skipped + same) / 8).await;
+        maker.work(1 + skipped / 64 + same / 8).await;
         if same == wanted.len() {
             return Some(at);
         }
