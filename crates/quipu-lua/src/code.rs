@@ -223,8 +223,8 @@ pub(crate) struct Proto {
     pub(crate) captures: Box<[Capture]>,
     pub(crate) parameters: u8,
     pub(crate) has_varargs: bool,
-    /// True for a function without instructions whose first capture is a function of Rust. It calls that one with its other
-    /// captures, and then its own arguments.
+    /// True for a function without instructions whose first capture is a function of Rust. It calls that one
+    /// with its other captures, and then its own arguments.
     pub(crate) is_bound: bool,
     /// Number of registers.
     pub(crate) registers: u8,

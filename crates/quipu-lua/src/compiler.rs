@@ -1,7 +1,8 @@
 //! A tree to instructions.
 //!
-//! Each local variable has a register. Expressions are computed in the registers after them. Inner functions copy the
-//! variables that they use. Those that are also assigned are in cells of their own, which the register refers to.
+//! Each local variable has a register. Expressions are computed in the registers after them. Inner functions
+//! copy the variables that they use. Those that are also assigned are in cells of their own, which the
+//! register refers to.
 
 mod expressions;
 

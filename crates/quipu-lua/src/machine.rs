@@ -147,8 +147,8 @@ impl Machine {
         Maker(Rc::clone(&self.shared.meter))
     }
 
-    /// Returns a text that stays for good, for a key of a library. Programs that are compiled later use the same object,
-    /// and tables find such keys fastest.
+    /// Returns a text that stays for good, for a key of a library. Programs that are compiled later use the
+    /// same object, and tables find such keys fastest.
     pub fn name(&self, name: &str) -> Value {
         self.shared.names.all().intern(name.as_bytes()).into()
     }

@@ -9,7 +9,8 @@ pub(crate) const DIGITS: usize = 14;
 const INTEGER_STEPS: usize = 4;
 pub(crate) const FRACTION_STEPS: usize = 64;
 
-/// 1.5 * 2^52. The sum of this and a number below 2^51 is rounded to an integer, and has that number in its lowest bits.
+/// 1.5 * 2^52. The sum of this and a number below 2^51 is rounded to an integer, and has that number in its
+/// lowest bits.
 pub(crate) const ROUNDER: f64 = 6_755_399_441_055_744.0;
 
 /// Rounds down. `f64::floor` is a call into a library unless the program is built for newer processors.

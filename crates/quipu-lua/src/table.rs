@@ -91,8 +91,8 @@ impl Table {
         }
     }
 
-    /// Returns a field of this table, or of the first few that it inherits from through the metamethod `index`. `None` if more
-    /// is needed, such as a call.
+    /// Returns a field of this table, or of the first few that it inherits from through the metamethod
+    /// `index`. `None` if more is needed, such as a call.
     pub(crate) fn inherited(&self, key: &Text, index: &Text, depth: usize) -> Option<Value> {
         let parts = self.0.parts.borrow();
         match parts.field(key) {
@@ -115,7 +115,8 @@ impl Table {
         found.map_or(Value::Nil, |at| parts.entries[at].1.clone())
     }
 
-    /// Returns the text with these bytes from a table in which texts are their own keys. Adds it if it is new.
+    /// Returns the text with these bytes from a table in which texts are their own keys. Adds it if it is
+    /// new.
     pub(crate) fn intern(&self, bytes: &[u8]) -> Text {
         if let Value::Text(text) = self.get_text(bytes) {
             return text;
@@ -136,7 +137,8 @@ impl Table {
         let _ = self.try_set(key, value);
     }
 
-    /// Replaces the value of a key if that needs no search, and the old value is not `nil`. Returns false otherwise.
+    /// Replaces the value of a key if that needs no search, and the old value is not `nil`. Returns false
+    /// otherwise.
     #[inline(always)]
     pub(crate) fn replace_directly(&self, key: &Value, value: &Value) -> bool {
         let mut parts = self.0.parts.borrow_mut();
@@ -196,8 +198,8 @@ impl Table {
         self.len() == 0
     }
 
-    /// Returns the entry after a key, or the first one after `nil`. The key after the last one is `nil`. Fails if there is
-    /// no such key.
+    /// Returns the entry after a key, or the first one after `nil`. The key after the last one is `nil`.
+    /// Fails if there is no such key.
     #[inline]
     pub(crate) fn next(&self, key: &Value) -> Result<(Value, Value), BadKey> {
         let (parts, meter) = (self.0.parts.borrow(), &*self.0.meter);
@@ -432,14 +434,15 @@ impl Parts {
         }
     }
 
-    /// Lengthens the list as far as entries fill more than half of the new part, and moves them there. Arrays that begin
-    /// at 2, or are filled out of order, would otherwise stay hashed.
+    /// Lengthens the list as far as entries fill more than half of the new part, and moves them there. Arrays
+    /// that begin at 2, or are filled out of order, would otherwise stay hashed.
     fn absorb_integers(&mut self, meter: &Meter) {
         let length = self.list.len();
         let distance = |key: &Value| {
             key.number().map(position).filter(|at| *at < u32::MAX as usize)?.checked_sub(length)
         };
-        // The number of entries and the largest distance from the list, for the distances with each number of bits.
+        // The number of entries and the largest distance from the list, for the distances with each number of
+        // bits.
         let mut groups = [(0, 0); u32::BITS as usize];
         for distance in
             self.entries.iter().filter(|(_, value)| !value.is_nil()).filter_map(|(key, _)| distance(key))
@@ -566,7 +569,8 @@ impl Parts {
     }
 }
 
-/// Returns the position in the list that a key has, or one beyond any list if the key is not a positive integer.
+/// Returns the position in the list that a key has, or one beyond any list if the key is not a positive
+/// integer.
 #[inline]
 fn position(number: f64) -> usize {
     // A cast would also handle overflow and NaN, in several more instructions.

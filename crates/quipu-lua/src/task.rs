@@ -63,7 +63,8 @@ impl Maker {
 
     /// Calls a function, and returns its first result. Meanwhile the `held` bytes of the task count as used.
     ///
-    /// A collection can run during the call. The tables that the task holds must be arguments of its own call.
+    /// A collection can run during the call. The tables that the task holds must be arguments of its own
+    /// call.
     pub(crate) async fn call(&self, function: &Value, arguments: &mut [Value], held: usize) -> Value {
         self.0.mailbox.borrow_mut().push(function.clone());
         self.0.mailbox.borrow_mut().extend(arguments.iter_mut().map(Value::take));

@@ -1,7 +1,7 @@
 //! Strings.
 //!
-//! Equal strings can be separate objects, so creating one needs no hashing. A string that is used as a key remembers its hash,
-//! and the position at which a table last had it.
+//! Equal strings can be separate objects, so creating one needs no hashing. A string that is used as a key
+//! remembers its hash, and the position at which a table last had it.
 
 use std::cell::Cell;
 use std::cmp::Ordering;

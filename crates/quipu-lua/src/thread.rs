@@ -23,7 +23,8 @@ pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
     /// The calls, innermost last. The first is that of a function without instructions, and never ends.
     pub(crate) frames: Vec<Frame>,
-    /// The use of the results of each call that does not store them. It is apart so that the other calls stay cheap.
+    /// The use of the results of each call that does not store them. It is apart so that the other calls stay
+    /// cheap.
     uses: Vec<Then>,
     /// The place for the next values, if the thread has yielded.
     pub(crate) waiting: Option<(usize, Then)>,
@@ -39,7 +40,8 @@ pub(crate) struct Frame {
     pub(crate) base: usize,
     /// The number of arguments beyond the parameters. They lie just before the first register.
     pub(crate) rest: usize,
-    /// The position and the number of the results, as in [`Then::Store`]. The number is [`OTHER_USE`] if they are not stored.
+    /// The position and the number of the results, as in [`Then::Store`]. The number is [`OTHER_USE`] if they
+    /// are not stored.
     pub(crate) to: usize,
     pub(crate) wanted: usize,
 }
@@ -72,7 +74,8 @@ pub(crate) enum Then {
     End,
 }
 
-/// A library call that has paused, with the position of its function, the number of arguments and the use of its results.
+/// A library call that has paused, with the position of its function, the number of arguments and the use of
+/// its results.
 pub(crate) struct Paused {
     pub(crate) task: Task,
     pub(crate) at: usize,
@@ -156,7 +159,8 @@ impl Thread {
         self.frame_and_stack().0.pc = to;
     }
 
-    /// Takes the value at a position if it is a function of Lua with this many parameters, and there is room for its call.
+    /// Takes the value at a position if it is a function of Lua with this many parameters, and there is room
+    /// for its call.
     #[inline(always)]
     pub(crate) fn take_callee(&mut self, at: usize, arguments: u8) -> Option<Rc<Closure>> {
         let room = self.stack.len().min(STACK);
@@ -177,7 +181,8 @@ impl Thread {
             self.uses.push(then);
             (0, OTHER_USE)
         };
-        // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the processor.
+        // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the
+        // processor.
         if self.frames.len() < self.frames.capacity() {
             self.frames.push(Frame { closure, pc: 0, base, rest, to, wanted });
         } else {

@@ -14,8 +14,9 @@ use crate::thread::Thread;
 
 /// A value of Lua.
 ///
-/// Each variant holds one integer or pointer at most. Rust then passes a value in two registers, and not through memory. The
-/// variants that count references come last, so that one comparison tells them from the others.
+/// Each variant holds one integer or pointer at most. Rust then passes a value in two registers, and not
+/// through memory. The variants that count references come last, so that one comparison tells them from the
+/// others.
 #[derive(Default)]
 pub enum Value {
     /// `nil`.

@@ -184,7 +184,8 @@ fn large_operands_cost_steps() {
         "struct.size(spaces)",
     ] {
         let program = format!(
-            "local s, r, spaces, keys, holes = ('0'):rep(1e5), ('0'):rep(1e5), (' '):rep(1e5), {{[('0'):rep(1e5)] = 1}}, {{}} \
+            "local s, r, spaces, keys, holes = ('0'):rep(1e5), ('0'):rep(1e5), (' '):rep(1e5), {{}}, {{}} \
+             keys[r] = 1 \
              for i = 1, 2e4 do holes[i] = i end for i = 1, 2e4 do holes[i] = nil end \
              for i = 1, 1000 do local x = {operation} end"
         );

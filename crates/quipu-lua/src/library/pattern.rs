@@ -139,8 +139,9 @@ impl<'a> Matcher<'a> {
 
     /// Returns the next position at which a match can begin, after a failed try.
     ///
-    /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it fails at the others too: it would try its
-    /// rest at the same positions. Skipping them makes the search linear. That does not hold for back references.
+    /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it fails at the others
+    /// too: it would try its rest at the same positions. Skipping them makes the search linear. That does not
+    /// hold for back references.
     fn next_begin(&self) -> usize {
         match self.leading {
             Some((class, Some(b'*' | b'+' | b'-')))
@@ -268,8 +269,8 @@ impl<'a> Matcher<'a> {
         (s, end + 1)
     }
 
-    /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them, and false if it
-    /// has stopped early because there are many.
+    /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them,
+    /// and false if it has stopped early because there are many.
     #[inline(always)]
     fn scan(&self, s: usize, class: Class<'_>, fitting: bool) -> (usize, bool) {
         let most = if class.size() == 1 { CHUNK } else { 1 + CHUNK / class.size() };

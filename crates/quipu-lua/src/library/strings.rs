@@ -230,7 +230,8 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the captures of the next match. The third argument is a list with the position from 0, which moves.
+/// Returns the captures of the next match. The third argument is a list with the position from 0, which
+/// moves.
 fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
     let cursor = call.table(2)?;
     let Some(first) = cursor.with_list(|list| list[0].take().number()) else { return Ok(()) };

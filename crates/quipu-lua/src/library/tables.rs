@@ -108,7 +108,8 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
 
 /// Checks the arguments of `sort`, and returns the number of elements that are left to sort.
 ///
-/// Numbers, or texts, in their natural order need no function of the program. They are sorted here, and none is left.
+/// Numbers, or texts, in their natural order need no function of the program. They are sorted here, and none
+/// is left.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     if table.is_fixed() && table.len() > 1 {

@@ -61,7 +61,8 @@ impl Machine {
         }
     }
 
-    /// Calls a library function for an instruction. This is [`call_native`](Self::call_native) for its most frequent case.
+    /// Calls a library function for an instruction. This is [`call_native`](Self::call_native) for its most
+    /// frequent case.
     #[inline]
     fn call_plain(
         &mut self,
@@ -122,7 +123,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Makes room for the registers of a call. Returns the position of the first, and the number of additional arguments.
+    /// Makes room for the registers of a call. Returns the position of the first, and the number of
+    /// additional arguments.
     #[inline(always)]
     fn place_registers(&mut self, proto: &Proto, at: usize, count: usize) -> Result<(usize, usize), Error> {
         let parameters = usize::from(proto.parameters);
@@ -138,7 +140,8 @@ impl Machine {
         Ok((base, rest))
     }
 
-    /// Adds missing arguments, or moves the parameters behind the additional ones. Returns the number of those.
+    /// Adds missing arguments, or moves the parameters behind the additional ones. Returns the number of
+    /// those.
     fn adjust(&mut self, at: usize, count: usize, proto: &Proto) -> usize {
         let parameters = usize::from(proto.parameters);
         (count..parameters).for_each(|index| self.thread.write(at + 1 + index, Value::Nil));
@@ -150,7 +153,8 @@ impl Machine {
         count - parameters
     }
 
-    /// Creates a function that calls the first value, a function of Rust, with the others before its own arguments.
+    /// Creates a function that calls the first value, a function of Rust, with the others before its own
+    /// arguments.
     pub(crate) fn bind(&self, values: Box<[Value]>) -> Value {
         Value::Function(Closure::new(Rc::clone(&self.idle.proto), values))
     }
@@ -243,7 +247,8 @@ impl Machine {
         self.end_native(host, (paused.at, paused.count, paused.then), outcome.map(|results| (results, None)))
     }
 
-    /// Begins the call that a task has asked for. Without one, the meter is tired, and the task continues after the pause.
+    /// Begins the call that a task has asked for. Without one, the meter is tired, and the task continues
+    /// after the pause.
     fn wait(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
         let (at, mut mailbox) = (paused.at + 1 + paused.count, self.shared.meter.mailbox.borrow_mut());
         let Some(count) = mailbox.len().checked_sub(1) else {

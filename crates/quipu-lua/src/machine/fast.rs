@@ -1,8 +1,8 @@
 //! The inner loop: the frequent instructions, for their usual operands.
 //!
-//! The loop borrows the registers, constants and code of the call once, so that they stay in the processor's registers. It
-//! cannot call a function of Rust or raise an error. For those, it leaves the instruction undone and returns it to the machine, which
-//! implements all cases.
+//! The loop borrows the registers, constants and code of the call once, so that they stay in the processor's
+//! registers. It cannot call a function of Rust or raise an error. For those, it leaves the instruction
+//! undone and returns it to the machine, which implements all cases.
 
 use super::operators::{modulo, power};
 use super::{Event, Shared};
@@ -156,7 +156,8 @@ impl Activation<'_> {
         }
     }
 
-    /// Ends the loop after this instruction if it has worked long, as it can with a long text or a large table.
+    /// Ends the loop after this instruction if it has worked long, as it can with a long text or a large
+    /// table.
     #[inline(always)]
     fn check_time(&mut self) {
         if self.shared.meter.is_tired() {
@@ -167,7 +168,8 @@ impl Activation<'_> {
     #[inline(always)]
     fn jump_if(&mut self, condition: bool, to: u32) {
         if condition {
-            // Keeps this a branch. With a conditional move, the next instruction would wait for the condition.
+            // Keeps this a branch. With a conditional move, the next instruction would wait for the
+            // condition.
             std::hint::cold_path();
             self.pc = to as usize;
         }

@@ -26,7 +26,8 @@ impl Shared {
         }
     }
 
-    /// Reads an element, also from the first few tables that `__index` names. `None` if more is needed, such as a call.
+    /// Reads an element, also from the first few tables that `__index` names. `None` if more is needed, such
+    /// as a call.
     #[inline(never)]
     pub(super) fn inherited(&self, object: &Value, key: &Value) -> Option<Value> {
         let index = self.names.event(Event::Index);

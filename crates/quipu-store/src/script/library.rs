@@ -93,8 +93,8 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
     Err(call.error(&format!("Script attempted to access nonexistent global variable '{name}'")))
 });
 
-/// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share. Returns the
-/// name `redis`, its value, and its value for libraries.
+/// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share.
+/// Returns the name `redis`, its value, and its value for libraries.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
     let maker = machine.maker();

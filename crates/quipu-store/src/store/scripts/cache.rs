@@ -24,7 +24,8 @@ const FULL: &str = "OOM the script cache is full (64 MB): pass values as argumen
 pub(crate) struct Cache {
     /// The texts, and whether `SCRIPT LOAD` has brought them.
     texts: BTreeMap<Hash, (Arc<[u8]>, bool)>,
-    /// The hashes by text. Clients send the same text with each `EVAL`, and finding it is faster than hashing it.
+    /// The hashes by text. Clients send the same text with each `EVAL`, and finding it is faster than hashing
+    /// it.
     hashes: BTreeMap<Arc<[u8]>, Hash>,
     /// The scripts that only `EVAL` has brought, oldest first.
     evaluated: VecDeque<Hash>,
