@@ -107,17 +107,20 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
 }
 
 impl Compiler<'_> {
+    #[inline(never)]
     fn emit(&mut self, op: Op) -> usize {
         self.code.push(op);
         self.lines.push(self.line);
         self.code.len() - 1
     }
 
+    #[cold]
     fn problem(&self, text: &str) -> Problem {
         Problem { text: text.to_owned(), line: self.line }
     }
 
     /// Takes the next free registers, and returns the first.
+    #[inline(never)]
     fn take(&mut self, count: usize) -> Result<u8, Problem> {
         let first = self.free;
         let after = usize::from(first) + count;
@@ -172,6 +175,7 @@ impl Compiler<'_> {
         }
     }
 
+    #[inline(never)]
     fn lead_all(&mut self, jumps: &[usize], target: usize) {
         for jump in jumps {
             self.lead(*jump, target);

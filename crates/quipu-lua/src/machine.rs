@@ -328,7 +328,6 @@ impl Machine {
         self.thread.stack[at].take()
     }
 
-    #[inline]
     fn put(&mut self, to: u8, value: Value) {
         let at = self.thread.frame().base + usize::from(to);
         self.thread.stack[at].set(value);

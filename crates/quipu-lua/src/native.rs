@@ -129,7 +129,7 @@ impl Call<'_> {
     }
 
     /// Returns an argument that must be a number.
-    #[inline]
+    #[inline(never)]
     pub fn number(&self, index: usize) -> Result<f64, Error> {
         self.get(index).number().map_or_else(|| self.converted(index), Ok)
     }
@@ -141,27 +141,32 @@ impl Call<'_> {
     }
 
     /// Returns an argument that must be a number, without its fraction.
-    #[inline]
+    #[inline(never)]
     pub fn integer(&self, index: usize) -> Result<i64, Error> {
         self.number(index).map(to_integer)
     }
 
     /// Returns an argument that is an integer or missing.
-    #[inline(always)]
+    #[inline]
     pub fn integer_or(&self, index: usize, default: i64) -> Result<i64, Error> {
         if self.get(index).is_nil() { Ok(default) } else { self.integer(index) }
     }
 
     /// Returns an argument that must be a table.
-    #[inline]
+    #[inline(never)]
     pub fn table(&self, index: usize) -> Result<Table, Error> {
         self.get(index).table().cloned().ok_or_else(|| self.wrong_type(index, "table"))
     }
 
     /// Adds a result.
-    #[inline(always)]
+    #[inline]
     pub fn give(&mut self, value: impl Into<Value>) {
-        self.machine.thread.write(self.first + self.count + self.results, value.into());
+        self.push(value.into());
+    }
+
+    #[inline(never)]
+    fn push(&mut self, value: Value) {
+        self.machine.thread.write(self.first + self.count + self.results, value);
         self.results += 1;
     }
 

@@ -83,9 +83,9 @@ impl Table {
     pub(crate) fn get_directly(&self, key: &Value) -> Value {
         let parts = self.0.parts.borrow();
         match key {
-            Value::Text(text) if let Some(at) = parts.hinted(text) => parts.entries[at].1.clone(),
+            Value::Text(text) if let Some(at) = parts.hinted(text) => parts.entries[at].1.clone_inline(),
             Value::Number(number) if let Some(value) = parts.list.get(position(number.get())) => {
-                value.clone()
+                value.clone_inline()
             }
             _ => Value::Nil,
         }
@@ -155,7 +155,7 @@ impl Table {
         if slot.is_nil() {
             return false;
         }
-        let old = std::mem::replace(slot, value.clone());
+        let old = std::mem::replace(slot, value.clone_inline());
         drop(parts);
         old.discard();
         true
@@ -200,7 +200,6 @@ impl Table {
 
     /// Returns the entry after a key, or the first one after `nil`. The key after the last one is `nil`.
     /// Fails if there is no such key.
-    #[inline]
     pub(crate) fn next(&self, key: &Value) -> Result<(Value, Value), BadKey> {
         let (parts, meter) = (self.0.parts.borrow(), &*self.0.meter);
         let at = key.number().map_or(usize::MAX, position);

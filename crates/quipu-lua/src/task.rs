@@ -98,7 +98,11 @@ impl Maker {
 impl Call<'_> {
     /// Runs a task, whose results are those of the call.
     pub(crate) fn start(&mut self, task: impl Future<Output = Outcome> + 'static) -> Result<(), Error> {
-        let mut task: Task = Box::pin(task);
+        self.start_boxed(Box::pin(task))
+    }
+
+    #[inline(never)]
+    fn start_boxed(&mut self, mut task: Task) -> Result<(), Error> {
         if !self.poll(&mut task)? {
             self.paused = Some(task);
         }

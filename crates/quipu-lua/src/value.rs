@@ -142,6 +142,34 @@ impl Value {
         (index as i64 as f64).into()
     }
 
+    /// Clones the value without a call, for the inner loop. It tests for the frequent variants first, because
+    /// one `match` would become an indirect jump.
+    #[inline(always)]
+    pub(crate) fn clone_inline(&self) -> Self {
+        #[inline(never)]
+        fn clone_rare(value: &Value) -> Value {
+            match value {
+                Value::Null => Value::Null,
+                Value::Thread(thread) => Value::Thread(Rc::clone(thread)),
+                Value::Variable(variable) => Value::Variable(Rc::clone(variable)),
+                _ => Value::Nil,
+            }
+        }
+
+        match self {
+            _ if self.is_counted() => match self {
+                Self::Text(text) => Self::Text(text.clone()),
+                Self::Table(table) => Self::Table(table.clone()),
+                Self::Function(closure) => Self::Function(Rc::clone(closure)),
+                _ => clone_rare(self),
+            },
+            Self::Number(number) => Self::Number(*number),
+            Self::Native(native) => Self::Native(native),
+            Self::False | Self::True => self.is_true().into(),
+            _ => clone_rare(self),
+        }
+    }
+
     /// Replaces the value. An assignment would call the destructor even for a number.
     #[inline]
     pub(crate) fn set(&mut self, value: Self) {
@@ -195,8 +223,8 @@ impl Value {
     #[inline(always)]
     pub(crate) fn content(&self) -> Self {
         match self {
-            Self::Variable(variable) => variable.value.borrow().clone(),
-            other => other.clone(),
+            Self::Variable(variable) => variable.value.borrow().clone_inline(),
+            other => other.clone_inline(),
         }
     }
 
@@ -303,31 +331,9 @@ impl Value {
 }
 
 impl Clone for Value {
-    /// Tests for the frequent variants first. One `match` would become an indirect jump.
-    #[inline(always)]
+    #[inline(never)]
     fn clone(&self) -> Self {
-        #[inline(never)]
-        fn clone_rare(value: &Value) -> Value {
-            match value {
-                Value::Null => Value::Null,
-                Value::Thread(thread) => Value::Thread(Rc::clone(thread)),
-                Value::Variable(variable) => Value::Variable(Rc::clone(variable)),
-                _ => Value::Nil,
-            }
-        }
-
-        match self {
-            _ if self.is_counted() => match self {
-                Self::Text(text) => Self::Text(text.clone()),
-                Self::Table(table) => Self::Table(table.clone()),
-                Self::Function(closure) => Self::Function(Rc::clone(closure)),
-                _ => clone_rare(self),
-            },
-            Self::Number(number) => Self::Number(*number),
-            Self::Native(native) => Self::Native(native),
-            Self::False | Self::True => self.is_true().into(),
-            _ => clone_rare(self),
-        }
+        self.clone_inline()
     }
 }
 

@@ -271,7 +271,6 @@ impl<'a> Matcher<'a> {
 
     /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them,
     /// and false if it has stopped early because there are many.
-    #[inline(always)]
     fn scan(&self, s: usize, class: Class<'_>, fitting: bool) -> (usize, bool) {
         let most = if class.size() == 1 { CHUNK } else { 1 + CHUNK / class.size() };
         let rest = &self.text[s..self.text.len().min(s + most)];

@@ -26,7 +26,7 @@ const NATIVE_STEPS: usize = 2;
 type Prepared = (usize, usize, Then);
 
 impl Machine {
-    #[inline(always)]
+    #[inline]
     pub(super) fn call_at(
         &mut self,
         host: &mut dyn Host,
@@ -39,7 +39,7 @@ impl Machine {
     }
 
     /// Calls a value, and stores its results in its place.
-    #[inline(always)]
+    #[inline(never)]
     fn call_stored(
         &mut self,
         host: &mut dyn Host,

@@ -71,8 +71,10 @@ impl Activation<'_> {
             let op = &self.code[self.pc];
             self.pc += 1;
             match *op {
-                Op::Move { to, from } => self.put(to, self.register(from).clone()),
-                Op::Constant { to, index } => self.put(to, self.proto.constants[index as usize].clone()),
+                Op::Move { to, from } => self.put(to, self.register(from).clone_inline()),
+                Op::Constant { to, index } => {
+                    self.put(to, self.proto.constants[index as usize].clone_inline())
+                }
                 Op::Nil { to, count } => self.clear(to, count),
                 Op::Bool { to, value } => self.put(to, value.into()),
                 Op::GetCaptured { to, cell } => self.put(to, self.register(cell).content()),

@@ -38,8 +38,8 @@ const EVENTS: [&str; 16] = [
 pub(crate) struct Names {
     /// Each text, as its own key.
     all: Table,
-    events: [Text; EVENTS.len()],
-    types: [Text; Value::TYPES.len()],
+    events: Box<[Text]>,
+    types: Box<[Text]>,
     /// The texts of one byte. Programs that read a text byte by byte need no allocations.
     letters: Box<[Text]>,
 }
@@ -47,9 +47,9 @@ pub(crate) struct Names {
 impl Names {
     pub(super) fn new(meter: &Rc<Meter>) -> Self {
         let all = Table::new(0, 0, meter);
-        let intern = |name: &str| all.intern(name.as_bytes());
+        let intern = |names: &[&str]| names.iter().map(|name| all.intern(name.as_bytes())).collect();
         let letters = (0..=u8::MAX).map(|byte| all.intern(&[byte])).collect();
-        Self { events: EVENTS.map(intern), types: Value::TYPES.map(intern), letters, all }
+        Self { events: intern(&EVENTS), types: intern(&Value::TYPES), letters, all }
     }
 
     /// Returns the text that has only this byte.
