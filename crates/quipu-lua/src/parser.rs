@@ -404,7 +404,9 @@ impl Parser<'_> {
         if targets.iter().any(|target| matches!(target, Expr::Call(_) | Expr::Single(_))) {
             return Err(self.lexer.problem("syntax error"));
         }
-        targets.iter().for_each(|target| self.note_assignment(target));
+        for target in &targets {
+            self.note_assignment(target);
+        }
         self.expect("=")?;
         Ok(Statement::Assign(targets, self.expressions()?))
     }

@@ -125,7 +125,9 @@ impl Coroutine {
             let mut values = Vec::new();
             thread.add_roots(&mut values);
             drop(thread);
-            values.into_iter().for_each(|value| self.size.meter.release(value));
+            for value in values {
+                self.size.meter.release(value);
+            }
         }
     }
 }

@@ -128,12 +128,10 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
         return search_from(call, first, Wanted::Positions);
     }
     call.start(async move {
-        Ok(match find_plain(&maker, text.bytes(), pattern.bytes(), first).await {
-            Some(at) => {
-                smallvec![Value::from((at + 1) as f64), Value::from((at + pattern.bytes().len()) as f64)]
-            }
-            None => smallvec![Value::Nil],
-        })
+        let Some(at) = find_plain(&maker, text.bytes(), pattern.bytes(), first).await else {
+            return Ok(smallvec![Value::Nil]);
+        };
+        Ok(smallvec![Value::from_index(at + 1), Value::from_index(at + pattern.bytes().len())])
     })
 }
 

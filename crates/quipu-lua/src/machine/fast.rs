@@ -72,19 +72,13 @@ impl Activation<'_> {
             self.pc += 1;
             match *op {
                 Op::Move { to, from } => self.put(to, self.register(from).clone_inline()),
-                Op::Constant { to, index } => {
-                    self.put(to, self.proto.constants[index as usize].clone_inline())
-                }
+                Op::Constant { to, index } => self.put(to, self.constant(index).clone_inline()),
                 Op::Nil { to, count } => self.clear(to, count),
                 Op::Bool { to, value } => self.put(to, value.into()),
                 Op::GetCaptured { to, cell } => self.put(to, self.register(cell).content()),
                 Op::SetCaptured { cell, x } => self.register(cell).assign(self.operand(x)),
-                Op::GetOuter { to, index } => {
-                    self.put(to, self.closure.captures[usize::from(index)].content())
-                }
-                Op::SetOuter { index, x } => {
-                    self.closure.captures[usize::from(index)].assign(self.operand(x))
-                }
+                Op::GetOuter { to, index } => self.put(to, self.captured(index).content()),
+                Op::SetOuter { index, x } => self.captured(index).assign(self.operand(x)),
                 Op::GetGlobal { to, index } => self.get_global(to, index)?,
                 Op::Get { to, x, y } => self.index(to, x, y)?,
                 Op::Set { x, y, z } => self.set(x, y, z)?,
@@ -124,6 +118,16 @@ impl Activation<'_> {
     #[inline(always)]
     fn register(&self, at: u8) -> &Value {
         &self.registers[usize::from(at)]
+    }
+
+    #[inline(always)]
+    fn constant(&self, index: u32) -> &Value {
+        &self.proto.constants[index as usize]
+    }
+
+    #[inline(always)]
+    fn captured(&self, index: u8) -> &Value {
+        &self.closure.captures[usize::from(index)]
     }
 
     /// Returns a register or a constant. The bounds check of the registers also tells the two apart.
@@ -221,7 +225,7 @@ impl Activation<'_> {
 
     #[inline(always)]
     fn get_global(&mut self, to: u8, index: u32) -> Done {
-        let value = self.shared.globals.get_directly(&self.proto.constants[index as usize]);
+        let value = self.shared.globals.get_directly(self.constant(index));
         if value.is_nil() {
             return None;
         }

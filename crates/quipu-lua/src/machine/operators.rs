@@ -79,7 +79,9 @@ impl Machine {
             self.shared.meter.count(parts.iter().map(steps_to_show).sum());
             let mut text = self.shared.meter.buffer();
             text.reserve_exact(size);
-            parts.iter().for_each(|part| part.write_to(&mut text));
+            for part in parts {
+                part.write_to(&mut text);
+            }
             count -= (joined - 1) as u8;
             let text = Text::from_copy(text, &self.shared.meter);
             self.put(from + count - 1, Value::Text(text));

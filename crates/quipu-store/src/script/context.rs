@@ -91,7 +91,7 @@ impl Host for Context<'_> {
             (Function::CheckAcl, _) => return self.check_acl(call),
             (Function::Log, _) => return self.log(call),
             (Function::Clock, _) => {
-                call.give(self.gauges.map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()))
+                call.give(self.gauges.map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()));
             }
             (_, None) => return Err(coded_error(call, NOT_LOADING)),
             (Function::Register, Some(registry)) => return registry.register(call),

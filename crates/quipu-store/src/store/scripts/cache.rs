@@ -117,7 +117,9 @@ mod tests {
     fn a_script_is_found_by_its_text_until_it_is_evicted() {
         let mut cache = Cache::default();
         let texts: Vec<_> = (0..=EVALUATED).map(|number| format!("return {number}").into_bytes()).collect();
-        texts.iter().for_each(|text| cache.add(hash(text), text));
+        for text in &texts {
+            cache.add(hash(text), text);
+        }
         assert_eq!(cache.hash_of(&texts[0]), None);
         assert_eq!(cache.hash_of(&texts[1]), Some(hash(&texts[1])));
         assert_eq!(cache.hashes.len(), EVALUATED);
