@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use crate::machine::{Error, Machine};
+use crate::machine::{Error, Host, Machine};
 use crate::memory::Meter;
 use crate::number::{steps_to_show, to_integer};
 use crate::table::Table;
@@ -56,6 +56,16 @@ impl Native {
 
     pub(crate) const fn special(name: &'static str, kind: Kind) -> Self {
         Self { name, kind }
+    }
+
+    /// Runs the function, unless it is one that calls others. The machine implements those.
+    #[inline]
+    pub(crate) fn run(&self, host: &mut dyn Host, call: &mut Call<'_>) -> Result<(), Error> {
+        match self.kind {
+            Kind::Plain(run) | Kind::Next(run) | Kind::NextIndex(run) => run(call),
+            Kind::Host(number) => host.call(number, call),
+            _ => Ok(()),
+        }
     }
 }
 

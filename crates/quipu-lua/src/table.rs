@@ -128,7 +128,12 @@ impl Table {
 
     /// Returns the value at an index from 1, or `nil`.
     pub fn get_index(&self, index: usize) -> Value {
-        self.get(&Value::from_index(index))
+        let parts = self.0.parts.borrow();
+        match parts.list.get(index.wrapping_sub(1)) {
+            Some(element) => element.clone(),
+            None if parts.entries.is_empty() => Value::Nil,
+            None => self.get(&Value::from_index(index)),
+        }
     }
 
     /// Sets a value without metamethods, even in a table that programs cannot change. Keys that are `nil` or not a number

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::{Error, Event, Host, Machine, Parent};
 use crate::code::{ALL, Proto};
 use crate::memory::Charge;
-use crate::native::{Call, Kind, Native, Run};
+use crate::native::{Call, Kind, Native};
 use crate::number::steps_to_show;
 use crate::task::Task;
 use crate::text::Text;
@@ -54,27 +54,27 @@ impl Machine {
             count = self.unbind(&closure, at, count);
         }
         match self.thread.stack[at] {
-            Value::Native(&Native { name, kind: Kind::Plain(run) }) => {
-                self.call_plain(host, name, run, at, count, results)
+            Value::Native(native @ Native { kind: Kind::Plain(_) | Kind::Host(_), .. }) => {
+                self.call_plain(host, native, at, count, results)
             }
             _ => self.call(host, at, count, Then::Store { to: at, count: results }),
         }
     }
 
-    /// Calls a library function for an instruction. This is [`call_native`](Self::call_native) for its most
+    /// Calls a function of Rust for an instruction. This is [`call_native`](Self::call_native) for its most
     /// frequent case.
     #[inline]
     fn call_plain(
         &mut self,
         host: &mut dyn Host,
-        name: &'static str,
-        run: Run,
+        native: &Native,
         at: usize,
         count: usize,
         wanted: u8,
     ) -> Result<(), Error> {
-        let mut call = Call { machine: self, name, first: at + 1, count, results: 0, paused: None };
-        let result = run(&mut call);
+        let mut call =
+            Call { machine: self, name: native.name, first: at + 1, count, results: 0, paused: None };
+        let result = native.run(host, &mut call);
         let Call { results, paused, .. } = call;
         self.shared.meter.count(NATIVE_STEPS + count + results);
         result?;
@@ -225,11 +225,7 @@ impl Machine {
         then: Then,
     ) -> Result<(), Error> {
         let mut call = self.begin_native(native.name, at, count, &then);
-        let result = match native.kind {
-            Kind::Host(number) => host.call(number, &mut call),
-            Kind::Plain(run) | Kind::Next(run) | Kind::NextIndex(run) => run(&mut call),
-            _ => Ok(()),
-        };
+        let result = native.run(host, &mut call);
         let outcome = result.map(|()| (call.results, call.paused));
         self.end_native(host, (at, count, then), outcome)
     }
