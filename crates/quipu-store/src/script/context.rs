@@ -166,10 +166,12 @@ impl<'a> Context<'a> {
 
     /// Returns the memory of the process, or that of the pending changes if the host cannot measure it.
     fn memory(&mut self) -> usize {
-        match self.gauges.and_then(|gauges| gauges.allocated) {
-            Some(allocated) => usize::try_from(allocated()).unwrap_or(0),
-            None => self.caller.store().outbox.unsent_memory(),
+        if let Some(allocated) = self.gauges.and_then(|gauges| gauges.allocated) {
+            return usize::try_from(allocated()).unwrap_or(0);
         }
+        // Only the length of the changes includes the large values that they share with keys.
+        let outbox = &self.caller.store().outbox;
+        outbox.unsent_memory().max(outbox.uncommitted_bytes())
     }
 
     fn refusal(&self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
