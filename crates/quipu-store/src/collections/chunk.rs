@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
+use crate::buffer::SharedBytes;
 use crate::causal::{Dot, Incarnation};
 use crate::ordered;
 use crate::varint::{read, write};
@@ -111,6 +112,26 @@ impl<'a, S: SimplePosition> Element<'a, S> {
             Self::Simple { value, .. } => value.len() + 1,
             Self::General(general) => general.len() + 1,
         }
+    }
+
+    /// Returns a chunk of only this element. It uses the memory of a general one.
+    pub(super) fn into_chunk(self) -> Vec<u8> {
+        let mut writer = Encoder::new();
+        let Self::General(Cow::Owned(mut general)) = self else {
+            writer.add(&self);
+            return writer.bytes;
+        };
+        writer.add_length(general.len());
+        writer.bytes[0] |= GENERAL;
+        overwrite(&mut general, 0..0, &writer.bytes);
+        general
+    }
+
+    /// Returns the position and the value of a valid general element with one very long value.
+    pub(super) fn long_write(&self) -> Option<(S::Position, Write<'a>)> {
+        let Self::General(Cow::Borrowed(general)) = self else { return None };
+        let GeneralElement { at, visible, others } = postcard::from_bytes(general).ok()?;
+        (others.is_empty() && visible.value.len() >= SharedBytes::MIN).then_some((at, visible))
     }
 
     /// Converts the dots into those of another store. Returns `None` if the bytes are damaged.
@@ -368,11 +389,7 @@ impl<S: SimplePosition> Encoder<S> {
             Element::General(general) => &general[..],
         };
         let head = self.bytes.len();
-        let short = u8::try_from(value.len()).map_or(LONG, |length| length.min(LONG));
-        self.bytes.push(short << FORM_BITS);
-        if short == LONG {
-            write(&mut self.bytes, (value.len() - usize::from(LONG)) as u64);
-        }
+        self.add_length(value.len());
         self.bytes[head] |= if let Element::Simple { incarnation, at, .. } = element {
             at.pack(*incarnation, &mut self.last, &mut self.bytes)
         } else {
@@ -380,6 +397,16 @@ impl<S: SimplePosition> Encoder<S> {
             GENERAL
         };
         self.bytes.extend_from_slice(value);
+    }
+
+    /// Begins an element. Its form is still to be added to the first byte.
+    #[inline]
+    fn add_length(&mut self, length: usize) {
+        let short = u8::try_from(length).map_or(LONG, |length| length.min(LONG));
+        self.bytes.push(short << FORM_BITS);
+        if short == LONG {
+            write(&mut self.bytes, (length - usize::from(LONG)) as u64);
+        }
     }
 }
 

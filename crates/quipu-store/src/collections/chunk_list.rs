@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use super::block::{BYTES, ENTRIES};
 use super::chunk::{ChunkCursor, Element, Elements, Encoder, SimplePosition, splice};
+use super::chunk_bytes::ChunkBytes;
 use super::slab::Slab;
 
 /// The number of pops after which the last chunk is decoded again for a new bookmark. It is the square root
@@ -17,7 +18,7 @@ const STRIDE: usize = ENTRIES.isqrt();
 #[derive(Clone)]
 pub(crate) struct ChunkList<S: SimplePosition> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
-    cells: Slab<Vec<u8>>,
+    cells: Slab<ChunkBytes>,
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
@@ -57,7 +58,7 @@ impl<S: SimplePosition> ChunkList<S> {
 
     #[inline]
     pub(super) fn cell(&self, cell: u32) -> &[u8] {
-        self.cells.get(cell).map_or(&[], Vec::as_slice)
+        self.cells.get(cell).map_or(&[], |chunk| chunk)
     }
 
     #[inline]
@@ -141,14 +142,18 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Creates a list of one chunk with `count` elements.
     pub(super) fn of(chunk: Vec<u8>, count: usize) -> Self {
         let mut cells = Slab::default();
-        let order = (count > 0).then(|| (cells.insert(chunk), count)).into_iter().collect();
+        let order =
+            (count > 0).then(|| (cells.insert(ChunkBytes::Owned(chunk)), count)).into_iter().collect();
         Self { cells, order, len: count, last: None, bookmark: ChunkCursor::start() }
     }
 
     /// Takes the chunk out, if there is only one and it is not too large. The list is then of no use.
     pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
         let (cell, _) = self.order.front().filter(|(_, count)| *count == self.len && *count <= ENTRIES)?;
-        self.cells.get_mut(*cell).filter(|chunk| chunk.len() <= BYTES).map(std::mem::take)
+        self.cells
+            .get_mut(*cell)
+            .filter(|chunk| chunk.len() <= BYTES)
+            .map(|chunk| std::mem::take(chunk.to_mut()))
     }
 
     /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
@@ -159,7 +164,7 @@ impl<S: SimplePosition> ChunkList<S> {
         if has_room(bytes, count - removed, new) {
             if chunk == 0 && old.end.index == 0 {
                 // More pushes to the head will follow. The chunk is shrunk when it is full.
-                bytes.reserve(new.iter().map(Element::size).sum());
+                bytes.to_mut().reserve(new.iter().map(Element::size).sum());
             }
             return self.replace_here(chunk, old, new);
         }
@@ -201,7 +206,7 @@ impl<S: SimplePosition> ChunkList<S> {
             self.insert(self.order.len(), elements);
             return true;
         }
-        let mut writer = Encoder::after(std::mem::take(chunk), last);
+        let mut writer = Encoder::after(std::mem::take(chunk.to_mut()), last);
         for element in elements {
             writer.add(element);
         }
@@ -209,7 +214,7 @@ impl<S: SimplePosition> ChunkList<S> {
             Some(Element::Simple { at, .. }) => Some((*at, writer.last())),
             _ => None,
         };
-        *chunk = writer.bytes;
+        *chunk.to_mut() = writer.bytes;
         *count += elements.len();
         self.len += elements.len();
         true
@@ -226,8 +231,12 @@ impl<S: SimplePosition> ChunkList<S> {
         self.len = self.len + new.len() - removed;
         if *count == 0 {
             self.cells.take(*cell);
+        } else if removed > 0 && matches!(bytes, ChunkBytes::Shared(_)) {
+            // The only element is replaced, so it need not be copied first.
+            *bytes = ChunkBytes::default();
+            splice(bytes.to_mut(), &(old.start..old.start), new);
         } else {
-            splice(bytes, old, new);
+            splice(bytes.to_mut(), old, new);
         }
         if !is_last {
             return;
@@ -239,6 +248,13 @@ impl<S: SimplePosition> ChunkList<S> {
             self.bookmark = ChunkCursor::start().advanced(self.chunk(chunk), index);
         } else if !is_valid {
             self.bookmark = ChunkCursor::start();
+        }
+    }
+
+    /// Replaces the only element of a chunk by a very long one with the same position.
+    pub(super) fn set_long(&mut self, chunk: usize, element: Element<'_, S>) {
+        if let Some(bytes) = self.cells.get_mut(self.order[chunk].0) {
+            *bytes = ChunkBytes::shared(element.into_chunk());
         }
     }
 
@@ -264,7 +280,7 @@ impl<S: SimplePosition> ChunkList<S> {
             if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
                 let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
                 bytes.shrink_to_fit();
-                self.order.insert(chunk, (self.cells.insert(bytes), count));
+                self.order.insert(chunk, (self.cells.insert(ChunkBytes::Owned(bytes)), count));
                 (chunk, count) = (chunk + 1, 0);
             }
         }
@@ -281,11 +297,12 @@ impl<S: SimplePosition> ChunkList<S> {
         let mut writer = Encoder::new();
         rest.by_ref().for_each(|element| writer.add(&element));
         let end = rest.cursor();
-        splice(bytes, &(middle..end), &[]);
+        splice(bytes.to_mut(), &(middle..end), &[]);
         bytes.shrink_to_fit();
         writer.bytes.shrink_to_fit();
         self.order[chunk].1 = at;
-        self.order.insert(chunk + 1, (self.cells.insert_above(cell, writer.bytes), count - at));
+        self.order
+            .insert(chunk + 1, (self.cells.insert_above(cell, ChunkBytes::Owned(writer.bytes)), count - at));
     }
 
     /// Drops the cached places, because another chunk may become the last one.

@@ -4,14 +4,16 @@
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
+//! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
 //! - `order.rs`: the order of a large sorted set.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 //!
-//! Imports: `causal`, `ordered`, `varint`.
+//! Imports: `buffer`, `causal`, `ordered`, `varint`.
 
 pub(crate) mod block;
 mod cells;
 pub(crate) mod chunk;
+mod chunk_bytes;
 mod chunk_list;
 mod container;
 mod either;

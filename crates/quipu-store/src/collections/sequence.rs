@@ -12,11 +12,12 @@ use std::ops::Range;
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::block::{ENTRIES, OVERHEAD};
+use super::block::{BYTES, ENTRIES, OVERHEAD};
 use super::chunk::{ChunkCursor, Element, Elements, Filtered, SimplePosition, Write, splice};
 use super::chunk_list::{ChunkList, has_room};
 use super::container::Container;
 use super::lazy_free::LARGE;
+use crate::buffer::SharedBytes;
 use crate::causal::{Dot, History, Sides};
 
 #[derive(Clone)]
@@ -184,7 +185,8 @@ impl<S: SimplePosition> Sequence<S> {
     /// Adds elements in the order of their positions.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
-        if elements.is_sorted_by(|one, next| one.compare(&next.position()).is_lt()) {
+        let are_short = elements.iter().all(|element| element.size() < SharedBytes::MIN);
+        if are_short && elements.is_sorted_by(|one, next| one.compare(&next.position()).is_lt()) {
             if let Self::Large(large) = self
                 && large.append(elements)
             {
@@ -211,6 +213,9 @@ impl<S: SimplePosition> Sequence<S> {
         let old = if is_there { elements.next() } else { None };
         let writes = old.iter().flat_map(Element::writes);
         let kept: Vec<_> = writes.filter(|old| old.dot != write.dot && !replaces(old.dot)).collect();
+        if kept.is_empty() && write.value.len() >= SharedBytes::MIN {
+            return self.put_long(at, write);
+        }
         let new = if kept.is_empty() {
             Some(Element::of(at.clone(), write))
         } else {
@@ -218,6 +223,21 @@ impl<S: SimplePosition> Sequence<S> {
         };
         let end = elements.cursor();
         self.replace(chunk, &(start..end), new.as_slice());
+    }
+
+    /// Makes a very long value the only one at a position. Copies it once, after the old one is freed.
+    #[cold]
+    fn put_long(&mut self, at: &S::Position, write: Write<'_>) {
+        self.retain(Some((at, at)), &mut |_, _| false);
+        // This placeholder is just too long to be in a chunk with other elements.
+        let placeholder = Write { value: Bytes::new(&write.value[..=BYTES]), ..write };
+        self.add(&[Element::of(at.clone(), placeholder)]);
+        if let Self::Small(bytes) = self {
+            *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), 1).into());
+        }
+        if let Self::Large(large) = self {
+            large.set_long(large.find(at).0, Element::of(at.clone(), write));
+        }
     }
 
     /// Removes the writes in a range of positions for which `keeps` is false.
@@ -410,7 +430,14 @@ impl<S: SimplePosition> Container for Sequence<S> {
 
     fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
         for chunk in snapshot {
-            self.add(&Self::renamed(chunk, name));
+            // Renaming a general element would copy it once more.
+            if let Some((at, write)) = Elements::<S>::new(chunk).next().and_then(|long| long.long_write())
+                && self.at(&at).is_none()
+            {
+                self.put_long(&at, Write { dot: name(write.dot), ..write });
+            } else {
+                self.add(&Self::renamed(chunk, name));
+            }
         }
     }
 }

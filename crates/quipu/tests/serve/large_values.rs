@@ -73,6 +73,28 @@ fn a_field_is_written_in_a_transaction_and_recovered() {
 }
 
 #[test]
+fn a_list_element_is_pushed_replaced_saved_and_recovered() {
+    let mut site = Site::start("paris", "");
+    let idle = peak(&site);
+    let mut client = site.client();
+    let [first, second] = [b'a', b'b'].map(value);
+    for (line, value) in [("RPUSH k before # after", &first), ("LSET k 1 #", &second)] {
+        send(&mut client, line, value);
+        assert!(!client.reply().starts_with('-'));
+        // A list has a copy beside the frame, until that is on disk.
+        wait_for("the sync", || (site.info("mem_aof_buffer") < SIZE << 19).then_some(()));
+        check(&site, idle, "LINDEX k 1", value);
+    }
+    wait_for("a snapshot", || site.files().find(|name| name.starts_with("copy-0")));
+    check(&site, idle, "LINDEX k 1", &second);
+    site.stop();
+    site.restart();
+    check(&site, idle, "LINDEX k 1", &second);
+    let all = "*[\"before\" \"short\" \"after\"]";
+    site.client().expect(&[("LSET k 1 short", "+OK"), ("LRANGE k 0 -1", all)]);
+}
+
+#[test]
 fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     let site = Site::start("paris", "");
     let mut client = site.client();
