@@ -70,7 +70,7 @@ mod testing;
 mod wal;
 
 pub use clock::ClockState;
-pub use home::channels::TopicHomes;
+pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::Guard;
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};

@@ -278,6 +278,8 @@ pub(crate) struct Tunables {
     pub(crate) max_bulk: usize,
     /// `busy-reply-threshold`: the time for which commands wait for a script, in milliseconds.
     pub(crate) script_timeout: u64,
+    /// `sentinel-master-name`: the name under which clients of Redis Sentinel ask for this cluster.
+    pub(crate) master_name: String,
     /// The values of settings that have no effect on this server.
     pub(crate) ignored: BTreeMap<String, String>,
     /// The names of the settings that clients have changed.
@@ -292,6 +294,7 @@ impl Default for Tunables {
             http_timeout: 60,
             max_bulk: 512 << 20,
             script_timeout: 5000,
+            master_name: "mymaster".to_owned(),
             ignored: BTreeMap::new(),
             changed: BTreeSet::new(),
         }

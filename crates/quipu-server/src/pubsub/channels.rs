@@ -87,6 +87,25 @@ impl Channels {
         receivers
     }
 
+    /// Sends each subscriber of this site a payload of its own, or nothing for `None`.
+    pub(crate) fn publish_each(&self, channel: &[u8], payload_for: &dyn Fn(&Client) -> Option<String>) {
+        for (pattern, subscribers) in self.matching(TopicKind::Channel, channel) {
+            for subscriber in subscribers {
+                let Some(payload) = payload_for(&subscriber.client) else { continue };
+                let message = Push::Published {
+                    is_sharded: false,
+                    pattern: pattern.map(Rc::from),
+                    channel: channel.into(),
+                    payload: payload.as_bytes().into(),
+                };
+                if subscriber.is_killed.get() || !subscriber.client.send(message) {
+                    self.count_dropped(1);
+                    self.kill(subscriber);
+                }
+            }
+        }
+    }
+
     /// Counts messages that are not delivered to a subscriber, or to a server with subscribers.
     pub(crate) fn count_dropped(&self, messages: u64) {
         self.dropped.update(|dropped| dropped + messages);

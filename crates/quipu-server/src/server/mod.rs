@@ -2,12 +2,14 @@
 //!
 //! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
 //! - `users.rs`: users and their permissions. `replicated.rs`: the users and functions of all ranges.
+//! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
 //! `shard`, `slots`, `tasks`.
 
 pub(crate) mod handle;
 mod replicated;
+pub(crate) mod sentinel;
 pub(crate) mod shards;
 pub(crate) mod users;
 
@@ -37,6 +39,7 @@ use crate::shard::{Global, Shard};
 use crate::slots::slot;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use replicated::Merged;
+use sentinel::Sentinel;
 pub(crate) use shards::Shards;
 
 /// The state of a running server.
@@ -57,6 +60,7 @@ pub(crate) struct Server {
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
     merged: Merged,
+    sentinel: Sentinel,
 }
 
 /// The facts that the start of a server has established.
@@ -94,6 +98,7 @@ impl Server {
             own_connections,
             stop: Rc::default(),
             merged: Vec::new(),
+            sentinel: Sentinel::default(),
         }
     }
 
@@ -133,6 +138,9 @@ impl Server {
                     .notice("all sites in --peer are new, so this one has founded their cluster");
                 self.load_new_users(range).unwrap_or_else(|problem| self.global.logger.warn(problem));
             }
+        }
+        if self.ranges.is_none() && !self.global.script.is_paused() {
+            sentinel::tick(self);
         }
     }
 

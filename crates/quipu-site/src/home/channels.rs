@@ -11,6 +11,12 @@ use super::routing::{self, Place};
 use crate::protocol::{Publication, TopicKind};
 use crate::replication::Audience;
 
+/// The channel on which each site tells its own clients of Redis Sentinel about a new master.
+pub const SWITCH_MASTER: &[u8] = b"+switch-master";
+
+/// Channels that are never strong, because their subscribers must outlast the home. go-redis joins both at once.
+const SENTINEL_CHANNELS: [&[u8]; 2] = [SWITCH_MASTER, b"+replica-reconf-done"];
+
 /// The homes that must know a subscription before it is confirmed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TopicHomes {
@@ -137,7 +143,7 @@ fn write_count(count: u64, out: &mut dyn Output) {
 }
 
 fn place_of(store: &Store, channel: &[u8]) -> Place {
-    if store.format() < MODES || store.is_range() {
+    if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Place::Everywhere;
     }
     routing::place_of(store, key_of(channel), Mode::Strong)

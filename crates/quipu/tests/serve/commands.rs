@@ -113,7 +113,9 @@ fn commands_are_described_as_in_redis() {
         });
         assert!(ours.len() > 300, "{}", ours.len());
         for (name, fields) in &ours {
-            let is_own = name.starts_with("quipu.") || NEWER.contains(&&**name);
+            // Redis has `SENTINEL` only when it runs as a Sentinel.
+            let is_own =
+                name.starts_with("quipu.") || name.starts_with("sentinel") || NEWER.contains(&&**name);
             assert_eq!((!is_own).then_some(fields), theirs.get(name), "{version}: {name}");
         }
         // Existing ACL files can name the commands that are missing.

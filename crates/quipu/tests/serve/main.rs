@@ -42,6 +42,7 @@ mod redis;
 mod redis_conf;
 mod repair;
 mod scripts;
+mod sentinel;
 mod settings;
 mod shared_log;
 mod sites;

@@ -19,6 +19,7 @@ mod races;
 mod replay;
 mod response;
 mod script;
+mod sentinel;
 mod settings;
 pub(super) mod sites;
 mod table;

@@ -163,6 +163,11 @@ const SETTINGS: &[Setting] = &[
         server.read_users();
         Ok(())
     }),
+    setting("sentinel-master-name", |server| server.tunables.master_name.clone(), |server, value| {
+        // Clients split the message about a new master at spaces.
+        let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
+        is_word.then(|| value.clone_into(&mut server.tunables.master_name)).ok_or("argument must be one word of ASCII characters")
+    }),
     number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
     number!("slowlog-max-len", 0, slow.settings.max_len),
     setting("stream-node-max-entries", |server| store(server).stream_node().to_string(), |server, value| {

@@ -18,7 +18,7 @@ use quipu_store::{
 
 use super::{
     Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory, migration,
-    observe, pubsub, races, replay, script, sites, tracking, transaction,
+    observe, pubsub, races, replay, script, sentinel, sites, tracking, transaction,
 };
 use crate::acl::Catalog;
 use crate::client::fan_out::Routed;
@@ -85,6 +85,7 @@ const CONTROL: Flags = ANY_STATE | NO_SCRIPT;
 const CLIENT: Flags = CONTROL | KEEPS_CACHING;
 const SESSION: Flags = CONTROL | FAST | ALLOW_BUSY;
 const OPERATOR: Flags = ADMIN | UNMONITORED;
+const DISCOVERY: Flags = OPERATOR | CONTROL | ALLOW_BUSY;
 
 const SECTIONS: &[Section<'_, Run>] = &[
     (Group::new("scripting", &["scripting"]), SCRIPTS),
@@ -93,6 +94,7 @@ const SECTIONS: &[Section<'_, Run>] = &[
     (Group::new("connection", &["connection"]), CONNECTIONS),
     (Group::new("server", &[]), SERVER),
     (Group::new("cluster", &[]), CLUSTER),
+    (Group::new("sentinel", &[]), SENTINEL),
     (Group::QUIPU, QUIPU),
 ];
 
@@ -295,6 +297,35 @@ const CLUSTER: &[(Spec, Run)] = &[
     (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
     (Spec::new("cluster|slaves", 3, OPERATOR | STALE).doc("", "Not supported"), OnServer(cluster::refused)),
+];
+
+#[rustfmt::skip]
+const SENTINEL: &[(Spec, Run)] = &[
+    (Spec::container("sentinel").doc("", "Discovery for clients of Redis Sentinel"), OnServer(no_handler)),
+    (Spec::new("sentinel|ckquorum", 3, DISCOVERY).doc("name", "Checks that most sites are reachable"), OnServer(sentinel::ckquorum)),
+    (Spec::new("sentinel|get-master-addr-by-name", 3, DISCOVERY).doc("name", "Reads the master's address"), OnServer(sentinel::address)),
+    (Spec::new("sentinel|get-primary-addr-by-name", 3, DISCOVERY).doc("name", "Valkey's name of GET-MASTER-ADDR-BY-NAME"), OnServer(sentinel::address)),
+    (Spec::new("sentinel|master", 3, DISCOVERY).doc("name", "Describes the master"), OnServer(sentinel::master)),
+    (Spec::new("sentinel|masters", 2, DISCOVERY).doc("", "Lists the master"), OnServer(sentinel::masters)),
+    (Spec::new("sentinel|myid", 2, DISCOVERY).doc("", "Names this site"), OnServer(sentinel::myid)),
+    (Spec::new("sentinel|primaries", 2, DISCOVERY).doc("", "Valkey's name of MASTERS"), OnServer(sentinel::masters)),
+    (Spec::new("sentinel|primary", 3, DISCOVERY).doc("name", "Valkey's name of MASTER"), OnServer(sentinel::master)),
+    (Spec::new("sentinel|replicas", 3, DISCOVERY).doc("name", "Lists the sites other than the master"), OnServer(sentinel::replicas)),
+    (Spec::new("sentinel|sentinels", 3, DISCOVERY).doc("name", "Lists the other sites"), OnServer(sentinel::sentinels)),
+    (Spec::new("sentinel|slaves", 3, DISCOVERY).doc("name", "Old name of REPLICAS"), OnServer(sentinel::replicas)),
+    (Spec::new("sentinel|failover", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::failover)),
+    (Spec::new("sentinel|config", -4, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|debug", -2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|flushconfig", 2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|info-cache", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|is-master-down-by-addr", 6, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|monitor", 6, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|pending-scripts", 2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|remove", 3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|set", -5, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
+    (Spec::help("sentinel|help"), OnServer(|_, session, _| help("sentinel", session))),
 ];
 
 #[rustfmt::skip]

@@ -44,7 +44,7 @@ const FIXED: &[(&str, Option<&str>, Treatment)] = &[
     ("protected-mode", Some("yes"), Treatment::Ignored),
     ("rename-command", None, Treatment::Refused("the command would stay available: remove it, and deny the command with an ACL, such as `user default on >PASSWORD ~* &* +@all -flushall`")),
     ("replicaof", Some("no one"), Treatment::Refused("this server would accept writes without the primary's data: remove it, and use --peer for another site, or the command REPLICAOF to migrate from Redis")),
-    ("sentinel", None, Treatment::Refused("this server is not a Sentinel: give it the configuration of a Redis server")),
+    ("sentinel", None, Treatment::Refused("every site answers SENTINEL for its own cluster: give it the configuration of a Redis server, and the name of the master in sentinel-master-name")),
     ("unixsocketgroup", Some(""), Treatment::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
 ];
 

@@ -1,0 +1,161 @@
+//! `SENTINEL`: each site answers as a Redis Sentinel that monitors its cluster.
+//!
+//! One site is the master, the others are its replicas, and all are Sentinels.
+
+use quipu_store::Output;
+use sha2::{Digest, Sha256};
+
+use super::{Response, Result, array};
+use crate::client::session::Session;
+use crate::net::resp::hex;
+use crate::server::Server;
+use crate::server::sentinel::{self, Member, locate, other_sites, this_site};
+
+const SHARDED: &str = "ERR this server is sharded with --ranges or --cores: use a client for Redis Cluster";
+const NO_MASTER: &str =
+    "ERR No such master with that name: this server names none now, so ask a site that accepts writes";
+
+pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let is_known = args[0] == master_name(server)?.as_bytes();
+    let Some(master) = sentinel::master(server, session.client()).filter(|_| is_known) else {
+        session.out().null_array();
+        return Ok(Response::Written);
+    };
+    Ok(array![master.host, master.port.to_string()])
+}
+
+pub(super) fn master(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    check_name(server, args[0])?;
+    Ok(describe_master(server, session).ok_or(NO_MASTER)?)
+}
+
+pub(super) fn masters(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    master_name(server)?;
+    Ok(Response::Array(describe_master(server, session).into_iter().collect()))
+}
+
+/// Lists the sites other than the master. No site knows the read replicas, so each of these lists itself.
+pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    check_name(server, args[0])?;
+    let site = &server.shards.first().site;
+    let master = sentinel::master(server, session.client());
+    let mut members = if site.only_reads() { Vec::new() } else { other_sites(server) };
+    members.push(this_site(server));
+    let mut replicas = Vec::new();
+    for member in members {
+        let is_master = master.as_ref().is_some_and(|master| master.name == member.name);
+        let Some(replica) = locate(server, session.client(), member).filter(|_| !is_master) else { continue };
+        let is_up = is_up(server, &replica);
+        let (host, port) = master.as_ref().map_or(("?", 0), |master| (&master.host, master.port));
+        let fields = [
+            ("role-reported", "slave"),
+            ("master-link-status", if is_up { "ok" } else { "err" }),
+            ("master-host", host),
+            ("master-port", &port.to_string()),
+            // A Sentinel never promotes a replica with the priority 0.
+            ("slave-priority", "0"),
+        ];
+        let name = format!("{}:{}", replica.host, replica.port);
+        replicas.push(describe(&name, &replica, "slave", is_up, &fields));
+    }
+    Ok(Response::Array(replicas))
+}
+
+/// Lists the other sites. Clients add them to the servers that they ask.
+pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    check_name(server, args[0])?;
+    let mut sentinels = Vec::new();
+    for member in other_sites(server) {
+        let Some(other) = locate(server, session.client(), member) else { continue };
+        sentinels.push(describe(&id(&other), &other, "sentinel", is_up(server, &other), &[]));
+    }
+    Ok(Response::Array(sentinels))
+}
+
+/// Tells monitors whether this site reaches a majority of the sites. Nothing else depends on that.
+pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    check_name(server, args[0])?;
+    let site = &server.shards.first().site;
+    let members = site.members();
+    let usable = members.keys().filter(|name| site.is_reachable(name)).count();
+    let count = format!("{usable} usable Sentinels of {}", members.len());
+    if usable < majority(members.len()) {
+        return Err(format!("NOQUORUM {count}. `quipu members` shows the links of this site").into());
+    }
+    Ok(Response::Status(format!("OK {count}. The home moves only by command").into()))
+}
+
+pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    master_name(server)?;
+    Ok(id(&this_site(server)).into())
+}
+
+pub(super) fn failover(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Err("ERR the master is the home: move it with `quipu home SITE`, and add --force if it is lost".into())
+}
+
+/// Refuses the commands that configure or debug a Sentinel.
+pub(super) fn refused(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Err("ERR a site monitors only its own cluster: `quipu members` shows it, and the only setting is \
+         sentinel-master-name"
+        .into())
+}
+
+/// Returns the name under which clients ask for the master. Fails if no single server has all keys.
+fn master_name(server: &Server) -> Result<&str> {
+    if server.ranges.is_some() { Err(SHARDED.into()) } else { Ok(&server.tunables.master_name) }
+}
+
+fn check_name(server: &Server, name: &[u8]) -> Result<()> {
+    let known = master_name(server)?;
+    if name == known.as_bytes() {
+        return Ok(());
+    }
+    Err(format!("ERR No such master with that name: use {known}, or set sentinel-master-name").into())
+}
+
+/// Describes the master. An unreachable one is flagged as down, or node-redis would try to connect for ever.
+fn describe_master(server: &Server, session: &Session) -> Option<Response> {
+    let master = sentinel::master(server, session.client())?;
+    let others = other_sites(server).len();
+    let fields = [
+        ("role-reported", "master"),
+        ("config-epoch", "0"),
+        ("num-slaves", &others.to_string()),
+        ("num-other-sentinels", &others.to_string()),
+        ("quorum", &majority(others + 1).to_string()),
+    ];
+    Some(describe(&server.tunables.master_name, &master, "master", is_up(server, &master), &fields))
+}
+
+/// Returns the fields that all roles have, followed by `more`. As with a Sentinel, all values are strings.
+fn describe(name: &str, member: &Member, role: &str, is_up: bool, more: &[(&str, &str)]) -> Response {
+    let flags = if is_up { role.to_owned() } else { format!("s_down,{role},disconnected") };
+    let common = [
+        ("name", name),
+        ("ip", &member.host),
+        ("port", &member.port.to_string()),
+        ("runid", &id(member)),
+        ("flags", &flags),
+        ("site", &member.name),
+    ];
+    Response::Map(common.iter().chain(more).map(|&(name, value)| [name.into(), value.into()]).collect())
+}
+
+/// Returns false if a site is known to be of no use to clients. A read replica has no links that could tell.
+fn is_up(server: &Server, member: &Member) -> bool {
+    let site = &server.shards.first().site;
+    if member.name == site.name().as_str() {
+        return !site.is_loading();
+    }
+    site.only_reads() || site.is_reachable(&member.name)
+}
+
+/// Returns 40 hexadecimal digits that all sites derive from a site's name.
+fn id(member: &Member) -> String {
+    hex(&Sha256::digest(member.name.as_bytes())[..20])
+}
+
+const fn majority(sites: usize) -> usize {
+    sites / 2 + 1
+}

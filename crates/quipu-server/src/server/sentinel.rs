@@ -1,0 +1,159 @@
+//! The site that this server names as the master to clients of Redis Sentinel.
+//!
+//! It is the home, because such programs expect all clients at one server. Each site chooses on its own, and
+//! a stale or differing choice is harmless: every site accepts every command.
+
+use std::net::{IpAddr, SocketAddr};
+
+use quipu_site::SWITCH_MASTER;
+
+use super::Server;
+use crate::clock::steady;
+use crate::config::network::SharedLog;
+use crate::registry::Client;
+
+/// The time for which an unreachable home is still named, in milliseconds. Clients stay through a restart.
+const DOWN_AFTER: u64 = 5000;
+
+/// The master as of the latest tick.
+#[derive(Default)]
+pub(crate) struct Sentinel {
+    /// The site that was named last.
+    latest: Option<Member>,
+    /// False while no site is named.
+    has_master: bool,
+    /// The steady time since which the home is unreachable.
+    unreachable_since: Option<u64>,
+}
+
+/// A site with an address: the one that it announces, or the one at which some client reaches it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl Member {
+    fn new(name: String, address: &str) -> Self {
+        let (host, port) = SharedLog::direct(address).rsplit_once(':').unwrap_or_default();
+        Self { name, host: host.trim_matches(['[', ']']).to_owned(), port: port.parse().unwrap_or(0) }
+    }
+
+    /// Returns true if the host means this site to a client that has connected to the address `reached`.
+    fn has_usable_host(&self, reached: Option<IpAddr>) -> bool {
+        let is_near = reached.is_none_or(|reached| reached.is_loopback());
+        match self.host.parse::<IpAddr>() {
+            Ok(host) => !host.is_unspecified() && (is_near || !host.is_loopback()),
+            Err(_) => is_near || self.host != "localhost",
+        }
+    }
+}
+
+/// Chooses the master. A change is published to the subscribers of this server only.
+pub(super) fn tick(server: &mut Server) {
+    let chosen = choose(server);
+    server.sentinel.has_master = chosen.is_some();
+    let Some(new) = chosen else { return };
+    let Some(old) = server.sentinel.latest.replace(new.clone()).filter(|old| *old != new) else { return };
+    server.global.broker.channels().publish_each(SWITCH_MASTER, &|client| {
+        let (old, new) = (as_master(server, client, &old)?, as_master(server, client, &new)?);
+        let name = &server.tunables.master_name;
+        (old != new).then(|| format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port))
+    });
+}
+
+/// Returns the home, or else this site. Without an answer, clients ask the next server on their list.
+fn choose(server: &mut Server) -> Option<Member> {
+    let site = &server.shards.first().site;
+    // A read replica has no links, so it would never notice that the home is lost.
+    if site.only_reads() {
+        return None;
+    }
+    let home = site.store.homes.home_of(b"").and_then(|(_, home)| site.members().remove_entry(&home.site));
+    let is_lost = home.as_ref().is_some_and(|(name, _)| !site.is_reachable(name));
+    let since = &mut server.sentinel.unreachable_since;
+    *since = is_lost.then(|| since.unwrap_or_else(steady));
+    let is_down = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
+    match home {
+        Some((name, _)) if name == site.name().as_str() => (!site.is_loading()).then(|| this_site(server)),
+        Some((name, address)) if !is_down => Some(Member::new(name, &address)),
+        _ => takes_writes(server).then(|| this_site(server)),
+    }
+}
+
+/// Returns the master for a client.
+pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
+    as_master(server, client, server.sentinel.latest.as_ref().filter(|_| server.sentinel.has_master)?)
+}
+
+/// Returns the chosen site at its address for a client, or this site if the client cannot reach that one.
+fn as_master(server: &Server, client: &Client, chosen: &Member) -> Option<Member> {
+    let instead = || locate(server, client, this_site(server)).filter(|_| takes_writes(server));
+    locate(server, client, chosen.clone()).or_else(instead)
+}
+
+/// Returns a site with the address at which a client reaches it, or `None` if that is unknown.
+///
+/// Each site announces one address, for its peers. Its host can be a wildcard or loopback, and the site can
+/// have a second port for TLS. For this site, the client's connection supplies what is missing.
+pub(crate) fn locate(server: &Server, client: &Client, mut member: Member) -> Option<Member> {
+    let config = &server.global.config;
+    let own = this_site(server);
+    let local = client.local.parse::<SocketAddr>().ok();
+    let reached = local.map(|local| local.ip().to_canonical());
+    let is_tls_port = |port| config.tls.port == Some(port) || config.has_only_tls();
+    // All sites are taken to announce the same kind of port.
+    let other_port =
+        local.map(|local| local.port()).filter(|port| is_tls_port(*port) != is_tls_port(own.port));
+    let has_usable_host = member.has_usable_host(reached);
+    if member.name != own.name {
+        return (has_usable_host && other_port.is_none()).then_some(member);
+    }
+    if !has_usable_host {
+        member.host = reached.map_or_else(|| "127.0.0.1".to_owned(), |reached| reached.to_string());
+    }
+    member.port = other_port.unwrap_or(member.port);
+    // A server with only a Unix socket has no address.
+    (member.port != 0).then_some(member)
+}
+
+/// Returns the other members of the cluster, with the addresses that they announce.
+pub(crate) fn other_sites(server: &Server) -> Vec<Member> {
+    let site = &server.shards.first().site;
+    let others = site.members().into_iter().filter(|(name, _)| name != site.name().as_str());
+    others.map(|(name, address)| Member::new(name, &address)).collect()
+}
+
+/// Returns this server with the address that it announces.
+pub(crate) fn this_site(server: &Server) -> Member {
+    let name = server.shards.first().site.name().to_string();
+    Member::new(name, &server.global.config.address(server.startup.port))
+}
+
+fn takes_writes(server: &Server) -> bool {
+    server.shards.first().refusal(&server.global.config, true, false).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_is_useless_to_all_clients_and_loopback_to_those_on_other_machines() {
+        for (address, is_usable_near, is_usable_far) in [
+            ("10.0.0.1:6379", true, true),
+            ("[2001:db8::1]:6379", true, true),
+            ("paris:6379", true, true),
+            ("127.0.0.1:6379", true, false),
+            ("::1:6379", true, false),
+            ("localhost:6379", true, false),
+            ("0.0.0.0:6379", false, false),
+            ("[::]:6379", false, false),
+        ] {
+            let member = Member::new("paris".to_owned(), address);
+            let found = ["127.0.0.1", "10.0.0.2"].map(|reached| member.has_usable_host(reached.parse().ok()));
+            assert_eq!((member.port, found), (6379, [is_usable_near, is_usable_far]), "{address}");
+        }
+    }
+}
