@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_mins(3);
 /// Runs the selected queues, and returns a table.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
     let options = Options::parse(root, words)?;
-    let scripts = options.select(scripts::queues(root)?)?;
+    let scripts = options.select(scripts::with_prefix(root, "jobs")?)?;
     options.prepare(root, &scripts)?;
     let counts = options.run_each(&scripts, |script| Trial::new(root, &options, script)?.run());
     let mut table = "| queue | jobs | lost | run twice |\n|---|---|---|---|\n".to_owned();

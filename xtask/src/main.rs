@@ -45,6 +45,8 @@ mod readme;
 mod record;
 mod releases;
 mod runtimes;
+#[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
+mod sentinel;
 mod soak;
 mod steps;
 mod study;
@@ -95,6 +97,9 @@ Chores:
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
                   each job runs once. Both chores take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
                   `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)
+  sentinel [NAME]...
+                  Connect the Sentinel clients of such packages to three sites, kill the home, and check that they go on
+                  at another site; takes `--program` and `--parallel`
   dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's folder;
                   `dist --try` also installs the package in a fresh Debian, and starts the server there
   record          Record what the last commit offers and stores, so that later commits keep it: once for each release
@@ -173,6 +178,7 @@ fn main() -> ExitCode {
         }
         ["clients", names @ ..] => exit_code(clients::table(&root(), names)),
         ["jobs", names @ ..] => exit_code(jobs::table(&root(), names)),
+        ["sentinel", names @ ..] => exit_code(sentinel::table(&root(), names)),
         ["dist"] => exit_code(dist::make(&root())),
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),
         ["record"] => exit_code(record::release(&root())),

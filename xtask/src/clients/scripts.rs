@@ -1,7 +1,8 @@
 //! Finds, installs and starts the scripts in `crates/quipu/tests/packages`.
 //!
 //! The script of a package begins with the comment `PACKAGE: USE`. A comment `Needs: ...` can follow; see [`Need`]. The scripts
-//! of `cargo xtask jobs` are called `jobs_QUEUE`. All other files are their modules.
+//! of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called `sentinel_PACKAGE`.
+//! All other files are their modules.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -157,10 +158,10 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
     Ok(scripts)
 }
 
-/// Returns the scripts of `cargo xtask jobs`, by package.
-pub(crate) fn queues(root: &Path) -> Result<Vec<Script>, String> {
+/// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. `task` begins their names.
+pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>, String> {
     let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
-        let package = path.split_once("/jobs_")?.1.split_once('.')?.0.to_owned();
+        let package = path.split_once(&format!("/{task}_"))?.1.split_once('.')?.0.to_owned();
         Some(Script { language, path, package, purpose: "jobs".to_owned(), need: Need::Home })
     });
     let mut scripts: Vec<_> = scripts.collect();

@@ -127,7 +127,7 @@ impl Site {
     }
 
     /// Repeats a command for 30 seconds, until its reply starts with `expected`.
-    fn wait_for(&self, command: &str, expected: &str) -> Result<(), String> {
+    pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<(), String> {
         for _ in 0..600 {
             if self.ask(command).is_some_and(|reply| reply.starts_with(expected)) {
                 return Ok(());
