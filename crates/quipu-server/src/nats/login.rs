@@ -55,9 +55,11 @@ pub(super) async fn log_in(
             options = options.tls_first();
             continue;
         }
+        // The alert for a missing certificate depends on the release of NATS.
+        let is_rejected = text.contains("CertificateRequired") || text.contains("BadCertificate");
         return Err(match certificate_problem(&error) {
-            _ if text.contains("CertificateRequired") => NatsError::new(
-                "NATS requires a client certificate: set --tls-client-cert-file and --tls-client-key-file",
+            _ if is_rejected => NatsError::new(
+                "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
             ),
             Some(problem) => NatsError::new(format!("no TLS with NATS: {problem}; see --tls-ca-cert-file")),
             None => failed("no connection to NATS")(error),
