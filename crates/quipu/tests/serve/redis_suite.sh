@@ -8,7 +8,8 @@ sources=$1 port=$2
 shift 2
 [ $# -gt 0 ] || set -- type/incr type/string bitops bitfield sort type/list type/list-2 type/list-3 type/set type/zset \
     type/stream type/stream-cgroups geo type/hash type/hash-field-expire hyperloglog expire scan keyspace protocol multi \
-    pubsub pubsubshard dump other slowlog introspection-2 info info-command latency-monitor acl acl-v2 maxmemory
+    pubsub pubsubshard dump other slowlog introspection introspection-2 info info-command latency-monitor \
+    acl acl-v2 maxmemory
 cd "$sources" || exit
 for unit; do
     # Redis skips these units on an external server. Run a copy without the parts that must start a server.
