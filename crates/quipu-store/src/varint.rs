@@ -8,29 +8,52 @@ pub(crate) fn write(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push((number & 127) as u8);
 }
 
+/// Returns the number of bytes that [`write`] adds.
+pub(crate) const fn size(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
 /// Takes a number from the beginning of the bytes. Returns `None` for invalid ones.
 #[inline]
 pub(crate) fn read(bytes: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        number |= u64::from(byte & 127) << shift;
-        if *byte < 128 {
-            return Some(number);
-        }
-    }
-    None
-}
-
-/// Takes a number from the beginning of bytes that this store has encoded. Invalid ones are read as 0.
-#[inline]
-pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
     if let [byte @ ..128, rest @ ..] = *bytes {
         *bytes = rest;
-        return u64::from(*byte);
+        return Some(u64::from(*byte));
     }
-    read(bytes).unwrap_or(0)
+    let (number, length) = read_long(bytes);
+    *bytes = bytes.get(length..)?;
+    Some(number)
+}
+
+/// Returns a number and its length, which is beyond the bytes if they are invalid.
+fn read_long(bytes: &[u8]) -> (u64, usize) {
+    // Times and change numbers take up to 7 bytes. They are decoded as one word, without a loop.
+    if let Some(word) = bytes.first_chunk().map(|word| u64::from_le_bytes(*word))
+        && let ends @ 1.. = !word & 0x8080_8080_8080_8080
+    {
+        let groups = word & (ends ^ (ends - 1));
+        let groups = groups & 0x007f_007f_007f_007f | (groups & 0x7f00_7f00_7f00_7f00) >> 1;
+        let groups = groups & 0x0000_3fff_0000_3fff | (groups & 0x3fff_0000_3fff_0000) >> 2;
+        return (groups & 0x0fff_ffff | groups >> 32 << 28, ends.trailing_zeros() as usize / 8 + 1);
+    }
+    let mut number = 0;
+    for (at, byte) in bytes.iter().enumerate().take(size(u64::MAX)) {
+        number |= u64::from(byte & 127) << (7 * at);
+        if *byte < 128 {
+            return (number, at + 1);
+        }
+    }
+    (0, usize::MAX)
+}
+
+/// Takes a number from the beginning of bytes that this store has encoded. Invalid ones are read as 0, and end
+/// the bytes.
+#[inline]
+pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
+    read(bytes).unwrap_or_else(|| {
+        *bytes = &[];
+        0
+    })
 }
 
 /// Maps small numbers of both signs to small ones without a sign: the zigzag encoding.
@@ -41,4 +64,26 @@ pub(crate) const fn zigzag(number: i64) -> u64 {
 /// Returns the number that [`zigzag`] mapped.
 pub(crate) const fn unzigzag(number: u64) -> i64 {
     (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_of_every_length_come_back_whatever_follows_them() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..5000 {
+            let number = rng.u64(..) >> rng.u32(..64);
+            let mut bytes = Vec::new();
+            write(&mut bytes, number);
+            assert_eq!(bytes.len(), size(number));
+            assert_eq!(read(&mut &bytes[..bytes.len() - 1]), None);
+            let after: Vec<u8> = (0..rng.usize(..10)).map(|_| rng.u8(..)).collect();
+            bytes.extend(&after);
+            let mut rest = &bytes[..];
+            assert_eq!((read(&mut rest), rest), (Some(number), &after[..]));
+        }
+        assert_eq!(read(&mut &[[128; 10], [0; 10]].concat()[..]), None);
+    }
 }

@@ -276,6 +276,12 @@ impl<S: SimplePosition> ChunkCursor<S> {
         Self { index: 0, offset: 0, last: S::Last::default() }
     }
 
+    /// Returns the number of elements in the chunk.
+    pub(super) fn count(self, chunk: &[u8]) -> usize {
+        let mut elements = Elements::at(chunk, self);
+        self.index + std::iter::from_fn(|| elements.decode()).count()
+    }
+
     /// Returns the place `count` elements further, or the end of the chunk.
     pub(super) fn advanced(self, chunk: &[u8], count: usize) -> Self {
         let mut elements = Elements::at(chunk, self);
@@ -292,13 +298,20 @@ impl<S: SimplePosition> ChunkCursor<S> {
         let mut elements = Elements::<S>::at(chunk, self);
         loop {
             let before = elements.cursor();
-            match elements.decode().map(|element| element.compare(position)) {
-                Some(Ordering::Less) => {}
-                order => return (before, order == Some(Ordering::Equal)),
+            let order = match elements.decode() {
+                Some((Some((_, at)), _)) => at.compare(position),
+                Some((None, general)) => compare_general::<S>(general, position),
+                None => Ordering::Greater,
+            };
+            if order.is_ge() {
+                return (before, order.is_eq());
             }
         }
     }
 }
+
+/// An [`Element`] in a form that needs no drop: the parts of a simple one, or the bytes of a general one.
+type Decoded<'a, S> = (Option<(Incarnation, S)>, &'a [u8]);
 
 /// Decodes the elements of a chunk. Ends at invalid bytes.
 #[derive(Clone)]
@@ -327,9 +340,19 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
         ChunkCursor { index: self.index, offset: self.size - self.rest.len(), last: self.last }
     }
 
+    /// Passes the values of at most `max` elements to `visit`, and returns their number. This is faster than the
+    /// iterator, because it needs no positions.
+    pub(super) fn visit_values(mut self, max: usize, visit: &mut impl FnMut(&'a [u8])) -> usize {
+        for count in 0..max {
+            let Some((simple, bytes)) = self.decode() else { return count };
+            visit(if simple.is_some() { bytes } else { decode::<S>(bytes).visible.value });
+        }
+        max
+    }
+
     #[expect(clippy::inline_always, reason = "the loops that skip elements keep the position in registers")]
     #[inline(always)]
-    fn decode(&mut self) -> Option<Element<'a, S>> {
+    fn decode(&mut self) -> Option<Decoded<'a, S>> {
         let head = self.rest.split_off_first()?;
         let form = head & ((1 << FORM_BITS) - 1);
         let mut length = usize::from(head >> FORM_BITS);
@@ -339,10 +362,10 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
         self.index += 1;
         if form == GENERAL {
             self.last = S::Last::default();
-            return Some(Element::General(Cow::Borrowed(self.take_bytes(length)?)));
+            return Some((None, self.take_bytes(length)?));
         }
-        let (incarnation, at) = S::unpack(form, &mut self.last, &mut self.rest)?;
-        Some(Element::Simple { incarnation, at, value: self.take_bytes(length)? })
+        let simple = S::unpack(form, &mut self.last, &mut self.rest)?;
+        Some((Some(simple), self.take_bytes(length)?))
     }
 
     #[inline]
@@ -358,7 +381,10 @@ impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a, S>> {
-        self.decode()
+        Some(match self.decode()? {
+            (Some((incarnation, at)), value) => Element::Simple { incarnation, at, value },
+            (None, general) => Element::General(Cow::Borrowed(general)),
+        })
     }
 }
 

@@ -1,8 +1,9 @@
 //! The [chunks](super::chunk) of a large list or stream, in order.
 //!
-//! A chunk can only be decoded from its start. Queues work at both ends, so the list caches two places in its
-//! last chunk: the end for pushes, and a bookmark shortly before it for pops.
+//! A chunk can only be decoded from its start. The list therefore caches two places: the end, for pushes, and a
+//! bookmark. Pops at the tail keep the bookmark a few elements before the end, and a reader can set it.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -24,8 +25,8 @@ pub(crate) struct ChunkList<S: SimplePosition> {
     len: usize,
     /// The last element, if cached, and the state to which the next one is compared.
     last: Option<(S, S::Last)>,
-    /// A place in the last chunk. It is the start unless there were pops.
-    bookmark: ChunkCursor<S>,
+    /// A chunk and a place in it, from which the next search is likely to be short.
+    bookmark: (usize, ChunkCursor<S>),
 }
 
 /// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
@@ -90,22 +91,21 @@ impl<S: SimplePosition> ChunkList<S> {
             }
         }
         let index = index - before;
-        let has_bookmark = self.is_last(chunk) && self.bookmark.index <= index;
-        let start = if has_bookmark { self.bookmark } else { ChunkCursor::start() };
+        let start = self.start_for(chunk, index);
         (chunk, start.advanced(self.chunk(chunk), index - start.index))
     }
 
     /// Returns the chunk and the place for a position, and whether there is an element.
     pub(super) fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
-        if self.bookmark.index > 0 {
-            let last = self.order.len() - 1;
-            let (cursor, is_there) = self.bookmark.advanced_to(self.chunk(last), position);
-            if is_there || cursor.index > self.bookmark.index {
-                return (last, cursor, is_there);
+        let (marked, mark) = self.bookmark;
+        if (marked, mark.index) != (0, 0) && self.compare_first(marked + 1, position).is_gt() {
+            let (cursor, is_there) = mark.advanced_to(self.chunk(marked), position);
+            if is_there || cursor.index > mark.index {
+                return (marked, cursor, is_there);
             }
         }
-        let head = Elements::<S>::new(self.chunk(0)).next().map(|head| head.compare(position));
-        if let Some(order) = head.filter(|order| order.is_ge()) {
+        let order = self.compare_first(0, position);
+        if order.is_ge() {
             return (0, ChunkCursor::start(), order.is_eq());
         }
         let chunk = self.chunk_of(position);
@@ -132,6 +132,19 @@ impl<S: SimplePosition> ChunkList<S> {
         later.saturating_sub(1)
     }
 
+    /// Compares the first element of a chunk with a position. A chunk beyond the end is greater.
+    fn compare_first(&self, chunk: usize, position: &S::Position) -> Ordering {
+        Elements::<S>::new(self.chunk(chunk))
+            .next()
+            .map_or(Ordering::Greater, |first| first.compare(position))
+    }
+
+    /// Returns the nearest known place that is not after an index of a chunk.
+    fn start_for(&self, chunk: usize, index: usize) -> ChunkCursor<S> {
+        let (marked, mark) = self.bookmark;
+        if marked == chunk && mark.index <= index { mark } else { ChunkCursor::start() }
+    }
+
     fn is_last(&self, chunk: usize) -> bool {
         chunk + 1 == self.order.len()
     }
@@ -144,7 +157,12 @@ impl<S: SimplePosition> ChunkList<S> {
         let mut cells = Slab::default();
         let order =
             (count > 0).then(|| (cells.insert(ChunkBytes::Owned(chunk)), count)).into_iter().collect();
-        Self { cells, order, len: count, last: None, bookmark: ChunkCursor::start() }
+        Self { cells, order, len: count, last: None, bookmark: (0, ChunkCursor::start()) }
+    }
+
+    pub(super) fn set_bookmark(&mut self, position: &S::Position) {
+        let (chunk, cursor, _) = self.find(position);
+        self.bookmark = (chunk, cursor);
     }
 
     /// Takes the chunk out, if there is only one and it is not too large. The list is then of no use.
@@ -190,14 +208,17 @@ impl<S: SimplePosition> ChunkList<S> {
 
     /// Adds elements at the end. Returns false if that is not their place.
     pub(super) fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
-        let Some((cell, count)) = self.order.back_mut() else { return false };
-        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
-        if self.last.is_none() {
-            let mut rest = Elements::at(chunk, self.bookmark);
-            if let Some(Element::Simple { at, .. }) = rest.by_ref().last() {
+        if self.last.is_none()
+            && let Some(index) = self.len.checked_sub(1)
+        {
+            let (chunk, cursor) = self.find_index(index);
+            let mut rest = Elements::at(self.chunk(chunk), cursor);
+            if let Some(Element::Simple { at, .. }) = rest.next() {
                 self.last = Some((at, rest.cursor().last));
             }
         }
+        let Some((cell, count)) = self.order.back_mut() else { return false };
+        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
         let Some((_, last)) = self.last.filter(|(at, _)| elements[0].compare(&(*at).into()).is_gt()) else {
             return false;
         };
@@ -226,7 +247,7 @@ impl<S: SimplePosition> ChunkList<S> {
         let (cell, count) = &mut self.order[chunk];
         let Some(bytes) = self.cells.get_mut(*cell) else { return };
         let removed = old.end.index - old.start.index;
-        let is_pop = new.is_empty() && old.end.index == *count;
+        let is_pop = is_last && new.is_empty() && old.end.index == *count;
         *count = *count + new.len() - removed;
         self.len = self.len + new.len() - removed;
         if *count == 0 {
@@ -238,16 +259,16 @@ impl<S: SimplePosition> ChunkList<S> {
         } else {
             splice(bytes.to_mut(), old, new);
         }
-        if !is_last {
-            return;
+        if is_last {
+            self.last = None;
         }
-        self.last = None;
-        let is_valid = self.bookmark.index < old.start.index;
-        if is_pop && !(is_valid && old.start.index <= self.bookmark.index + 2 * STRIDE) {
+        let (marked, mark) = self.bookmark;
+        let behind = old.start.index.checked_sub(mark.index).filter(|_| marked == chunk);
+        if is_pop && !behind.is_some_and(|behind| (1..=2 * STRIDE).contains(&behind)) {
             let index = old.start.index.saturating_sub(STRIDE);
-            self.bookmark = ChunkCursor::start().advanced(self.chunk(chunk), index);
-        } else if !is_valid {
-            self.bookmark = ChunkCursor::start();
+            self.bookmark = (chunk, ChunkCursor::start().advanced(self.chunk(chunk), index));
+        } else if marked == chunk && behind.is_none() {
+            self.forget_bookmark();
         }
     }
 
@@ -261,6 +282,7 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Drops the empty ones of some chunks. This takes constant time for each at the ends of the list.
     pub(super) fn drop_empty(&mut self, chunks: Range<usize>) {
         if chunks.clone().any(|chunk| self.order[chunk].1 == 0) {
+            self.forget_bookmark();
             let left: Vec<_> = self.order.drain(chunks.clone()).filter(|(_, count)| *count > 0).collect();
             left.into_iter().rev().for_each(|chunk| self.order.insert(chunks.start, chunk));
         }
@@ -269,7 +291,9 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Inserts chunks of these elements before a chunk.
     fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
         if chunk == self.order.len() {
-            self.forget_last_chunk();
+            self.last = None;
+        } else {
+            self.forget_bookmark();
         }
         let mut writer = Encoder::new();
         let mut count = 0;
@@ -289,7 +313,8 @@ impl<S: SimplePosition> ChunkList<S> {
 
     /// Moves the elements of a chunk from an index on to a chunk of their own.
     fn split(&mut self, chunk: usize, at: usize) {
-        self.forget_last_chunk();
+        self.last = None;
+        self.forget_bookmark();
         let (cell, count) = self.order[chunk];
         let Some(bytes) = self.cells.get_mut(cell) else { return };
         let middle = ChunkCursor::<S>::start().advanced(bytes, at);
@@ -305,8 +330,55 @@ impl<S: SimplePosition> ChunkList<S> {
             .insert(chunk + 1, (self.cells.insert_above(cell, ChunkBytes::Owned(writer.bytes)), count - at));
     }
 
-    /// Drops the cached places, because another chunk may become the last one.
-    fn forget_last_chunk(&mut self) {
-        (self.last, self.bookmark) = (None, ChunkCursor::start());
+    fn forget_bookmark(&mut self) {
+        self.bookmark = (0, ChunkCursor::start());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collections::Sequence;
+    use crate::types::list::position::Step;
+
+    #[test]
+    fn the_cached_places_stay_valid_whatever_is_changed() {
+        let step = |number: i64| Step { time: number / 5, author: 1, number, index: 0 };
+        for seed in 0..12 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let mut sequence = Sequence::<Step>::default();
+            let mut numbers = Vec::new();
+            for round in 0..3000 {
+                let (first, last) = (*numbers.first().unwrap_or(&0), *numbers.last().unwrap_or(&0));
+                let is_added = rng.u8(..10) < if round / 500 % 2 == 0 { 8 } else { 3 };
+                let beyond = if is_added { rng.i64(1..4) } else { 0 };
+                let number = match rng.u8(..8) {
+                    0 | 1 => first - beyond,
+                    2..=4 => last + beyond,
+                    5 => last - rng.i64(0..30),
+                    _ => rng.i64(first..=last),
+                };
+                let position = step(number).into();
+                match numbers.binary_search(&number) {
+                    _ if rng.u8(..10) == 0 => sequence.set_bookmark(&position),
+                    Err(at) if is_added => {
+                        sequence.add(&[Element::Simple { incarnation: 0, at: step(number), value: b"v" }]);
+                        numbers.insert(at, number);
+                    }
+                    _ if !is_added => {
+                        let until = number + if rng.u8(..30) == 0 { rng.i64(0..200) } else { 0 };
+                        sequence.retain(Some((&position, &step(until).into())), &mut |_, _| false);
+                        numbers.retain(|other| !(number..=until).contains(other));
+                    }
+                    _ => {}
+                }
+                let position_at = |at: usize| numbers.get(at).map(|number| step(*number).into());
+                let at = numbers.partition_point(|other| *other < number);
+                assert_eq!(sequence.from(&position).next().map(|next| next.position()), position_at(at));
+                assert_eq!(sequence.elements(at).next().map(|next| next.position()), position_at(at));
+                assert_eq!(sequence.last(), position_at(numbers.len().wrapping_sub(1)), "seed {seed}");
+                assert_eq!(sequence.len(), numbers.len());
+            }
+        }
     }
 }

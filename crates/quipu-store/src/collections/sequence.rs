@@ -41,6 +41,18 @@ pub(crate) struct Walk<'a, S: SimplePosition> {
     elements: Elements<'a, S>,
 }
 
+impl<'a, S: SimplePosition> Walk<'a, S> {
+    /// Passes the values of the next `count` elements to `visit`.
+    pub(crate) fn visit_values(self, mut count: usize, mut visit: impl FnMut(&'a [u8])) {
+        let Self { sequence, mut chunk, mut elements } = self;
+        while count > 0 && chunk < sequence.chunks() {
+            count -= elements.visit_values(count, &mut visit);
+            chunk += 1;
+            elements = Elements::new(sequence.chunk(chunk));
+        }
+    }
+}
+
 impl<'a, S: SimplePosition> Iterator for Walk<'a, S> {
     type Item = Element<'a, S>;
 
@@ -63,7 +75,7 @@ impl<'a, S: SimplePosition> Iterator for Walk<'a, S> {
 impl<S: SimplePosition> Sequence<S> {
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Small(chunk) => ChunkCursor::<S>::start().advanced(chunk, usize::MAX).index,
+            Self::Small(chunk) => ChunkCursor::<S>::start().count(chunk),
             Self::Large(large) => large.len(),
         }
     }
@@ -135,10 +147,7 @@ impl<S: SimplePosition> Sequence<S> {
     }
 
     pub(crate) fn last_element(&self) -> Option<Element<'_, S>> {
-        match self {
-            Self::Small(chunk) => Elements::new(chunk).last(),
-            Self::Large(large) => self.elements(large.len().checked_sub(1)?).next(),
-        }
+        self.elements(self.len().checked_sub(1)?).next()
     }
 
     fn back_from_chunk(&self, last: usize) -> impl Iterator<Item = Element<'_, S>> {
@@ -182,6 +191,13 @@ impl<S: SimplePosition> Sequence<S> {
 
 /// Changes.
 impl<S: SimplePosition> Sequence<S> {
+    /// Makes the next searches short if they are for a position or the elements just after it.
+    pub(crate) fn set_bookmark(&mut self, position: &S::Position) {
+        if let Self::Large(large) = self {
+            large.set_bookmark(position);
+        }
+    }
+
     /// Adds elements in the order of their positions.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
@@ -250,6 +266,7 @@ impl<S: SimplePosition> Sequence<S> {
             return;
         }
         let (first, mut start, _) = match range {
+            Some((from, until)) if from == until => return self.retain_at(from, keeps),
             Some((from, _)) => self.find(from),
             None => (0, ChunkCursor::start(), false),
         };
@@ -260,6 +277,18 @@ impl<S: SimplePosition> Sequence<S> {
         }
         if let Self::Large(large) = self {
             large.drop_empty(first..chunk + 1);
+        }
+    }
+
+    /// Does the work of [`Self::retain`] for one position, as pops and acknowledgements need it.
+    fn retain_at(&mut self, position: &S::Position, keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool) {
+        let (chunk, start, true) = self.find(position) else { return };
+        let mut elements = Elements::at(self.chunk(chunk), start);
+        let Some(Filtered::Replaced(new)) = elements.next().map(|old| old.filtered(keeps)) else { return };
+        let end = elements.cursor();
+        self.replace_here(chunk, &(start..end), new.as_slice());
+        if let Self::Large(large) = self {
+            large.drop_empty(chunk..chunk + 1);
         }
     }
 
@@ -298,7 +327,7 @@ impl<S: SimplePosition> Sequence<S> {
     /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
     fn replace(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
         if let Self::Small(bytes) = self {
-            let count = old.end.advanced(bytes, usize::MAX).index;
+            let count = old.end.count(bytes);
             if has_room(bytes, count - (old.end.index - old.start.index), new) {
                 return self.replace_here(chunk, old, new);
             }

@@ -124,9 +124,7 @@ pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let Some(list) = store.part::<List>(args[0])? else { return reply(out, Vec::<Null>::new()) };
     let range = index_range(list.len(), start, stop);
     out.array(range.len());
-    for value in list.range(range) {
-        out.bulk(value);
-    }
+    list.elements(range.start).visit_values(range.len(), |value| out.bulk(value));
     Ok(())
 }
 

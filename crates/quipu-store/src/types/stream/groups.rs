@@ -442,6 +442,7 @@ impl Stream {
                 if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {
                     let next = self.place_of(group, steps);
                     self.groups.change(name, birth, |group| group.next = next);
+                    self.entries.set_bookmark(&next.top);
                 }
             }
         }

@@ -126,6 +126,24 @@ impl Before {
         if is_later { mark } else { count_after(self.id.count, mark).unwrap_or(0) }
     }
 
+    /// Decodes the next entry, whatever its flags are.
+    fn unpack(&mut self, flags: u8, rest: &mut &[u8]) -> Option<(Incarnation, Added)> {
+        let has = |flag: u8| flags & flag > 0;
+        let sum = |old: u64, difference| old.wrapping_add_signed(unzigzag(difference));
+        let (mut incarnation, mut number, mut mark) = self.incarnations[usize::from(has(OTHER))];
+        if has(INCARNATION) {
+            (incarnation, number, mark) = (Incarnation::try_from(read(rest)?).ok()?, 0, 0);
+        }
+        let ms = if has(LATER) { self.id.ms.wrapping_add(read(rest)?) } else { self.id.ms };
+        let count = if has(COUNT) { read(rest)? } else { self.next_count(has(LATER), mark) };
+        let number = if has(NUMBER) { sum(number, read(rest)?) } else { number.wrapping_add(1) };
+        let arrival = if has(LATE) { sum(self.arrival, read(rest)?) } else { 0 };
+        let added = Added { id: Id { ms, count }, number, arrival };
+        self.note(incarnation, added);
+        Some((incarnation, added))
+    }
+
+    #[inline]
     fn note(&mut self, incarnation: Incarnation, Added { id, number, arrival }: Added) {
         let mark = if id.count & MARKS > 0 { id.count & ((1 << MARK_BITS) - 1) } else { 0 };
         if self.incarnations[0].0 != incarnation {
@@ -185,20 +203,17 @@ impl SimplePosition for Added {
         short.and_then(|short| u8::try_from(short).ok()).unwrap_or(FLAGS)
     }
 
+    #[inline]
     fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         let flags = *SHORT.get(usize::from(form)).or_else(|| rest.split_off_first())?;
-        let mut next = |flag: u8| if flags & flag > 0 { read(rest).map(Some) } else { Some(None) };
-        let (mut incarnation, mut number, mut mark) = last.incarnations[usize::from(flags & OTHER)];
-        if let Some(new) = next(INCARNATION)? {
-            (incarnation, number, mark) = (Incarnation::try_from(new).ok()?, 0, 0);
+        if flags & !LATER > 0 {
+            return last.unpack(flags, rest);
         }
-        let later = next(LATER)?;
-        let ms = last.id.ms.wrapping_add(later.unwrap_or(0));
-        let count = next(COUNT)?.unwrap_or_else(|| last.next_count(later.is_some(), mark));
-        let sum = |old: u64, difference| old.wrapping_add_signed(unzigzag(difference));
-        number = next(NUMBER)?.map_or(number.wrapping_add(1), |difference| sum(number, difference));
-        let arrival = next(LATE)?.map_or(0, |difference| sum(last.arrival, difference));
-        let added = Self { id: Id { ms, count }, number, arrival };
+        // The usual entry is the next change of the same author.
+        let (incarnation, number, mark) = last.incarnations[0];
+        let ms = if flags == LATER { last.id.ms.wrapping_add(read(rest)?) } else { last.id.ms };
+        let id = Id { ms, count: last.next_count(flags == LATER, mark) };
+        let added = Self { id, number: number.wrapping_add(1), arrival: 0 };
         last.note(incarnation, added);
         Some((incarnation, added))
     }
