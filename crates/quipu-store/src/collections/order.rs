@@ -1,11 +1,12 @@
-//! An ordered list of cells that finds its n-th entry: a B-tree whose nodes know how many entries they have.
+//! The cells of a sorted set by score and name: a B-tree whose nodes know how many entries they have.
 //!
 //! The owner has the scores and names, so an entry needs no more memory than its cell. Finding, inserting and
 //! removing an entry takes O(log n), and a range of m entries O(log n + m).
 //!
-//! Each look at a cell's score is likely a cache miss. Inner nodes therefore repeat the first score of each
-//! child, a removal finds its cell in the leaf by number, and a search in a leaf loads several scores at once.
+//! Each look at a member is likely a cache miss. Inner nodes therefore repeat the [key](SortKey) of each child's
+//! first entry, a removal finds its cell in the leaf by number, and a search in a leaf loads several members at once.
 
+use std::cmp::Ordering;
 use std::hint::black_box;
 use std::ops::Range;
 
@@ -21,6 +22,11 @@ const STRIDE: usize = 8;
 /// The owner of the cells.
 pub(crate) trait Scores {
     fn score_at(&self, cell: u32) -> f64;
+
+    fn name_at(&self, cell: u32) -> &[u8];
+
+    /// Returns true if the scores are too many to stay in the processor's cache.
+    fn exceed_cache(&self) -> bool;
 }
 
 #[derive(Clone, Default)]
@@ -41,9 +47,17 @@ enum TreeNode {
 struct Child {
     /// The number of entries.
     len: usize,
-    /// The first cell, and its score.
-    first: (u32, f64),
+    first: SortKey,
     node: TreeNode,
+}
+
+/// An entry, with enough of its member to decide most comparisons.
+#[derive(Clone, Copy)]
+struct SortKey {
+    cell: u32,
+    score: f64,
+    /// The beginning of the name, padded with zeros.
+    prefix: [u8; 16],
 }
 
 impl Default for TreeNode {
@@ -52,40 +66,37 @@ impl Default for TreeNode {
     }
 }
 
-/// In all methods, `is_before` tests a cell with its score. The entries that pass must precede all others.
 impl Order {
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
-    /// Returns the number of entries for which `is_before` is true.
-    pub(crate) fn count(&self, scores: &impl Scores, is_before: &impl Fn(u32, f64) -> bool) -> usize {
-        let mut node = &self.root;
-        let mut count = 0;
-        loop {
-            match node {
-                TreeNode::Leaf(cells) => return count + search_leaf(cells, scores, is_before),
-                TreeNode::Inner(children) => {
-                    let at = search_children(children, is_before);
-                    count += children[..at].iter().map(|child| child.len).sum::<usize>();
-                    node = &children[at].node;
-                }
-            }
-        }
+    /// Returns the number of entries whose name and score pass a test. They must precede all others.
+    pub(crate) fn count(&self, scores: &impl Scores, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
+        let child = |first: &SortKey| is_before(scores.name_at(first.cell), first.score);
+        let (count, leaf) = self.root.descend(child);
+        count + search_leaf(leaf, scores, |cell| is_before(scores.name_at(cell), scores.score_at(cell)))
     }
 
-    /// Inserts a cell after those for which `is_before` is true. `scores` must already have its score.
-    pub(crate) fn insert(&mut self, cell: u32, scores: &impl Scores, is_before: &impl Fn(u32, f64) -> bool) {
-        if let Some(second) = self.root.insert(cell, scores, is_before) {
+    /// Returns the position of a cell, which must be there.
+    pub(crate) fn rank(&self, cell: u32, scores: &impl Scores) -> usize {
+        let key = SortKey::of(cell, scores);
+        let (count, leaf) = self.root.descend(|first| first.is_up_to(&key, scores));
+        count + position_in(leaf, cell)
+    }
+
+    /// Inserts a cell. `scores` must already have its score.
+    pub(crate) fn insert(&mut self, cell: u32, scores: &impl Scores) {
+        if let Some(second) = self.root.insert(&SortKey::of(cell, scores), scores) {
             let first = std::mem::take(&mut self.root);
             self.root = TreeNode::Inner(vec![Child::of(first, scores), Child::of(second, scores)]);
         }
         self.len += 1;
     }
 
-    /// Removes a cell, which must be the last one for which `is_before` is true.
-    pub(crate) fn remove(&mut self, cell: u32, scores: &impl Scores, is_before: &impl Fn(u32, f64) -> bool) {
-        self.root.remove(cell, scores, is_before);
+    /// Removes a cell, which must be there. `scores` must still have its score.
+    pub(crate) fn remove(&mut self, cell: u32, scores: &impl Scores) {
+        self.root.remove(&SortKey::of(cell, scores), scores);
         self.len -= 1;
         while let TreeNode::Inner(children) = &mut self.root
             && children.len() < 2
@@ -139,17 +150,43 @@ impl DoubleEndedIterator for OrderedCells<'_> {
     }
 }
 
-impl Child {
-    fn of(node: TreeNode, scores: &impl Scores) -> Self {
-        let first = node.first();
-        Self { len: node.len(), first: (first, scores.score_at(first)), node }
+impl SortKey {
+    fn of(cell: u32, scores: &impl Scores) -> Self {
+        let name = scores.name_at(cell);
+        let mut prefix = [0; 16];
+        let length = name.len().min(prefix.len());
+        prefix[..length].copy_from_slice(&name[..length]);
+        Self { cell, score: scores.score_at(cell), prefix }
     }
 
-    /// Updates the first cell after a change of the node.
+    /// Returns true unless this entry comes after another one.
+    #[inline]
+    fn is_up_to(&self, other: &Self, scores: &impl Scores) -> bool {
+        let [prefix, other_prefix] = [self.prefix, other.prefix].map(u128::from_be_bytes);
+        is_before(self.score, other.score, || match prefix.cmp(&other_prefix) {
+            Ordering::Equal => scores.name_at(self.cell) <= scores.name_at(other.cell),
+            order => order.is_lt(),
+        })
+    }
+}
+
+/// Compares two scores. `by_name` decides a tie.
+#[inline]
+#[expect(clippy::float_cmp, reason = "scores are compared exactly")]
+fn is_before(score: f64, other: f64, by_name: impl FnOnce() -> bool) -> bool {
+    if score == other { by_name() } else { score < other }
+}
+
+impl Child {
+    fn of(node: TreeNode, scores: &impl Scores) -> Self {
+        Self { len: node.len(), first: SortKey::of(node.first(), scores), node }
+    }
+
+    /// Updates the first entry after a change of the node.
     fn refresh(&mut self, scores: &impl Scores) {
         let first = self.node.first();
-        if first != self.first.0 {
-            self.first = (first, scores.score_at(first));
+        if first != self.first.cell {
+            self.first = SortKey::of(first, scores);
         }
     }
 }
@@ -159,7 +196,23 @@ impl TreeNode {
     fn first(&self) -> u32 {
         match self {
             Self::Leaf(cells) => cells[0],
-            Self::Inner(children) => children[0].first.0,
+            Self::Inner(children) => children[0].first.cell,
+        }
+    }
+
+    /// Returns the number of entries before the last leaf whose first entry passes a test, and that leaf.
+    fn descend(&self, passes: impl Fn(&SortKey) -> bool) -> (usize, &[u32]) {
+        let mut node = self;
+        let mut count = 0;
+        loop {
+            match node {
+                Self::Leaf(cells) => return (count, cells),
+                Self::Inner(children) => {
+                    let at = search_children(children, &passes);
+                    count += children[..at].iter().map(|child| child.len).sum::<usize>();
+                    node = &children[at].node;
+                }
+            }
         }
     }
 
@@ -171,15 +224,14 @@ impl TreeNode {
     }
 
     /// Inserts a cell. Returns the second half if the node was full.
-    fn insert(
-        &mut self,
-        cell: u32,
-        scores: &impl Scores,
-        is_before: &impl Fn(u32, f64) -> bool,
-    ) -> Option<Self> {
+    fn insert(&mut self, key: &SortKey, scores: &impl Scores) -> Option<Self> {
         match self {
             Self::Leaf(cells) => {
-                let at = search_leaf(cells, scores, is_before);
+                let SortKey { cell, score, .. } = *key;
+                let name = scores.name_at(cell);
+                let at = search_leaf(cells, scores, |other| {
+                    is_before(scores.score_at(other), score, || scores.name_at(other) < name)
+                });
                 let mut second = split(cells, at);
                 match &mut second {
                     Some(second) if at >= cells.len() => insert_cell(second, at - cells.len(), cell),
@@ -188,9 +240,9 @@ impl TreeNode {
                 second.map(Self::Leaf)
             }
             Self::Inner(children) => {
-                let at = search_children(children, is_before);
+                let at = search_children(children, |first| first.is_up_to(key, scores));
                 let child = &mut children[at];
-                let new = child.node.insert(cell, scores, is_before);
+                let new = child.node.insert(key, scores);
                 child.len += 1;
                 child.refresh(scores);
                 let new = Child::of(new?, scores);
@@ -206,19 +258,13 @@ impl TreeNode {
         }
     }
 
-    fn remove(&mut self, cell: u32, scores: &impl Scores, is_before: &impl Fn(u32, f64) -> bool) {
+    fn remove(&mut self, key: &SortKey, scores: &impl Scores) {
         match self {
-            Self::Leaf(cells) => {
-                // `contains` compares a whole group at once.
-                let skipped =
-                    16 * cells.as_chunks::<16>().0.iter().take_while(|group| !group.contains(&cell)).count();
-                let at = cells[skipped..].iter().position(|other| *other == cell);
-                cells.remove(skipped + at.expect("the search ends at the leaf with the cell"));
-            }
+            Self::Leaf(cells) => _ = cells.remove(position_in(cells, key.cell)),
             Self::Inner(children) => {
-                let at = search_children(children, is_before);
+                let at = search_children(children, |first| first.is_up_to(key, scores));
                 let child = &mut children[at];
-                child.node.remove(cell, scores, is_before);
+                child.node.remove(key, scores);
                 child.len -= 1;
                 if child.len == 0 {
                     children.remove(at);
@@ -256,16 +302,26 @@ impl TreeNode {
 }
 
 /// Returns the last child whose first entry passes the test, or the first child.
-fn search_children(children: &[Child], is_before: &impl Fn(u32, f64) -> bool) -> usize {
-    children[1..].partition_point(|child| is_before(child.first.0, child.first.1))
+fn search_children(children: &[Child], passes: impl Fn(&SortKey) -> bool) -> usize {
+    children[1..].partition_point(|child| passes(&child.first))
+}
+
+/// Returns the position of a cell in the leaf that has it.
+fn position_in(cells: &[u32], cell: u32) -> usize {
+    // `contains` compares a whole group at once.
+    let skipped = 16 * cells.as_chunks::<16>().0.iter().take_while(|group| !group.contains(&cell)).count();
+    skipped + cells[skipped..].iter().position(|other| *other == cell).expect("the leaf has the cell")
 }
 
 /// Returns the number of cells that pass the test.
 ///
 /// A binary search would wait for one cache miss after the other. This one waits twice: for the last entries of
 /// all groups, and for the others of one group.
-fn search_leaf(cells: &[u32], scores: &impl Scores, is_before: &impl Fn(u32, f64) -> bool) -> usize {
-    let passes = |cell: &u32| is_before(*cell, scores.score_at(*cell));
+fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool) -> usize {
+    let passes = |cell: &u32| passes(*cell);
+    if !scores.exceed_cache() {
+        return cells.partition_point(passes);
+    }
     let prefetch = |cell: &u32| _ = black_box(scores.score_at(*cell));
     let (groups, _) = cells.as_chunks::<STRIDE>();
     groups.iter().for_each(|[.., last]| prefetch(last));
@@ -310,40 +366,49 @@ fn join(children: &mut Vec<Child>, at: usize) {
 mod tests {
     use super::*;
 
-    /// Scores that grow with the cells. Many cells have the same one.
-    struct Coarse;
+    /// Members whose order is that of their cells. Many have the same score, and some the same prefix, too.
+    struct Members(Vec<Vec<u8>>);
 
-    impl Scores for Coarse {
-        fn score_at(&self, cell: u32) -> f64 {
-            f64::from(cell >> 24)
+    impl Members {
+        fn new(count: u32) -> Self {
+            let name = |cell: u32| [&(cell / 500).to_be_bytes()[..], &[0; 12], &cell.to_be_bytes()].concat();
+            Self((0..count).map(name).collect())
         }
     }
 
-    /// Returns the test for the cells up to one. It checks the scores that it is given.
-    fn up_to(last: u32) -> impl Fn(u32, f64) -> bool {
-        move |cell, score| {
-            assert_eq!(score.to_bits(), Coarse.score_at(cell).to_bits());
-            cell <= last
+    impl Scores for Members {
+        fn score_at(&self, cell: u32) -> f64 {
+            f64::from(cell / 3000)
+        }
+
+        fn name_at(&self, cell: u32) -> &[u8] {
+            &self.0[cell as usize]
+        }
+
+        fn exceed_cache(&self) -> bool {
+            true
         }
     }
 
     #[test]
     fn an_order_does_what_a_list_does() {
         let mut rng = fastrand::Rng::with_seed(3);
+        let members = Members::new(100_000);
         for (steps, grows) in [(30_000, 5), (30_000, 9), (3_000, 5)] {
             let mut order = Order::default();
             let mut list = Vec::new();
             for step in 0..2 * steps {
                 let wants_more = rng.u8(..10) < if step < steps { grows } else { 10 - grows };
                 if wants_more || list.is_empty() {
-                    let cell = rng.u32(..);
+                    let cell = rng.u32(..100_000);
                     let Err(at) = list.binary_search(&cell) else { continue };
-                    assert_eq!(order.count(&Coarse, &up_to(cell)), at);
-                    order.insert(cell, &Coarse, &up_to(cell));
+                    assert_eq!(order.count(&members, &|name, _| name < members.name_at(cell)), at);
+                    order.insert(cell, &members);
+                    assert_eq!(order.rank(cell, &members), at);
                     list.insert(at, cell);
                 } else {
                     let cell = list.remove(rng.usize(..list.len()));
-                    order.remove(cell, &Coarse, &up_to(cell));
+                    order.remove(cell, &members);
                 }
                 let (from, until) = (rng.usize(..=list.len()), rng.usize(..=list.len()));
                 if step % 64 == 0 && from <= until {
@@ -359,7 +424,8 @@ mod tests {
     #[test]
     fn nodes_are_full_if_a_list_grows_at_the_end() {
         let mut order = Order::default();
-        (0..100_000).for_each(|cell| order.insert(cell, &Coarse, &up_to(cell)));
+        let members = Members::new(100_000);
+        (0..100_000).for_each(|cell| order.insert(cell, &members));
         let TreeNode::Inner(children) = &order.root else { panic!("the list is long") };
         let leaves: usize = children.iter().map(|child| child.node.width()).sum();
         assert_eq!(leaves, 100_000_usize.div_ceil(FULL));

@@ -47,7 +47,9 @@ fn fraction(value: f64) -> Option<String> {
     let sign = if value < 0.0 { "-" } else { "" };
     let zeros = "000".get(..places as usize - decimals.len())?;
     let whole = if whole.is_empty() { "0" } else { whole };
-    Some([sign, whole, ".", zeros, decimals.trim_end_matches('0')].concat())
+    let mut text = String::with_capacity(digits.len() + "-0.000".len());
+    text.extend([sign, whole, ".", zeros, decimals.trim_end_matches('0')]);
+    Some(text)
 }
 
 #[cfg(test)]

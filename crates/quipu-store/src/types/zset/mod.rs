@@ -173,14 +173,13 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
     let compare = |one: &(&[u8], f64), other: &(&[u8], f64)| {
         one.1.partial_cmp(&other.1).unwrap_or(Ordering::Equal).then_with(|| one.0.cmp(other.0))
     };
-    // Only the wanted members are sorted.
-    for end in [ranks.end, ranks.start] {
-        if (1..members.len()).contains(&end) {
-            members.select_nth_unstable_by(end, compare);
-        }
-        if end == ranks.end {
-            members.truncate(end);
-        }
+    // Only the wanted members are sorted. Selecting the first or the last one takes a single pass.
+    if (1..members.len()).contains(&ranks.end) {
+        members.select_nth_unstable_by(ranks.end - 1, compare);
+        members.truncate(ranks.end);
+    }
+    if (1..members.len()).contains(&ranks.start) {
+        members.select_nth_unstable_by(ranks.start, compare);
     }
     members.drain(..ranks.start);
     members.sort_unstable_by(compare);

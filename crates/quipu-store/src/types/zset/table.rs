@@ -14,6 +14,9 @@ use crate::types::counter::partial_sum::{PackedSum, PartialSum};
 use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Increments, Rule, Scalar, Written, is_seen};
 
+/// The number of members that fill about half a megabyte, the size of a small L2 cache.
+const CACHED: usize = 10_000;
+
 #[derive(Clone)]
 pub(crate) struct ScoreTable {
     table: Table<ScoreEntry>,
@@ -108,6 +111,15 @@ impl Scores for Table<ScoreEntry> {
     fn score_at(&self, cell: u32) -> f64 {
         self.value_at(cell).and_then(ScoreEntry::score).unwrap_or_default()
     }
+
+    #[inline]
+    fn name_at(&self, cell: u32) -> &[u8] {
+        self.at(cell).map_or(&[], |(name, _)| name)
+    }
+
+    fn exceed_cache(&self) -> bool {
+        self.end() > CACHED
+    }
 }
 
 /// Reading.
@@ -118,14 +130,13 @@ impl ScoreTable {
 
     /// Returns the number of members for which `is_before` is true. They must come before all others.
     pub(super) fn count(&self, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
-        self.order.count(&self.table, &|cell, score| is_before(name_at(&self.table, cell), score))
+        self.order.count(&self.table, is_before)
     }
 
     /// Returns the number of members before one, if it has a score.
     pub(super) fn rank(&self, member: &[u8]) -> Option<usize> {
         let cell = self.table.find(member)?;
-        let score = self.table.value_at(cell)?.score()?;
-        Some(self.order.count(&self.table, &up_to(&self.table, cell, score)) - 1)
+        self.table.value_at(cell)?.score().map(|_| self.order.rank(cell, &self.table))
     }
 
     pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
@@ -171,17 +182,17 @@ impl ScoreTable {
 impl ScoreTable {
     /// Replaces an entry, and moves the member to its place in the order.
     fn set(&mut self, cell: u32, new: ScoreEntry) {
-        let Self { table, order, .. } = self;
-        let Some(entry) = table.at_mut(cell) else { return };
-        let (old_score, new_score) = (std::mem::replace(entry, new).score(), new.score());
-        if old_score == new_score {
-            return;
+        let Some(old) = self.table.value_at(cell) else { return };
+        let (old_score, new_score) = (old.score(), new.score());
+        let moves = old_score != new_score;
+        if moves && old_score.is_some() {
+            self.order.remove(cell, &self.table);
         }
-        if let Some(score) = old_score {
-            order.remove(cell, table, &up_to(table, cell, score));
+        if let Some(entry) = self.table.at_mut(cell) {
+            *entry = new;
         }
-        if let Some(score) = new_score {
-            order.insert(cell, table, &up_to(table, cell, score));
+        if moves && new_score.is_some() {
+            self.order.insert(cell, &self.table);
         }
     }
 
@@ -304,19 +315,6 @@ impl ScalarTable for ScoreTable {
             self.others.insert(cell, scalar);
         }
     }
-}
-
-/// Returns the test for the members up to the one at a cell, if that has this score. Only ties need names.
-fn up_to(table: &Table<ScoreEntry>, cell: u32, score: f64) -> impl Fn(u32, f64) -> bool {
-    let name = name_at(table, cell);
-    move |other, other_score| {
-        if other_score == score { name_at(table, other) <= name } else { other_score < score }
-    }
-}
-
-#[inline]
-fn name_at(table: &Table<ScoreEntry>, cell: u32) -> &[u8] {
-    table.at(cell).map_or(&[], |(name, _)| name)
 }
 
 #[cfg(test)]
