@@ -57,3 +57,6 @@ pub(crate) const RETAINED_EXPIRIES: u8 = 6;
 
 /// The first format in which fields of hashes have expiries.
 pub(crate) const FIELD_EXPIRIES: u8 = 6;
+
+/// The first format in which one change writes several fields of a hash.
+pub(crate) const FIELD_BATCHES: u8 = 6;

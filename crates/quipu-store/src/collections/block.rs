@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use std::ops::Range;
 
 use crate::causal::{Dot, Incarnation};
-use crate::varint::{take, unzigzag, write, zigzag};
+use crate::varint::{self, take, unzigzag, write, zigzag};
 
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
 pub(crate) const OVERHEAD: usize = 16;
@@ -23,6 +23,9 @@ pub(crate) const ENTRIES: usize = 64;
 
 /// Maximum size of a block or a chunk, in bytes.
 pub(crate) const BYTES: usize = 4096;
+
+/// Size of a buffer that holds most encoded values, in bytes.
+const SCRATCH: usize = 64;
 
 /// Bits of a length that hold the form of the value.
 const FORM_BITS: u32 = 2;
@@ -199,8 +202,7 @@ impl<V: Packed> Block<V> {
             change(name, &mut value);
             if !value.is_vacant() {
                 // The block may become too large.
-                let pack = |origin: &Origin, bytes: &mut Vec<u8>| value.pack(origin, bytes);
-                let is_put = self.put_with(self.size()..self.size(), name, value.origin(), usize::MAX, pack);
+                let is_put = self.put_within(self.size()..self.size(), name, &value, usize::MAX);
                 debug_assert!(is_put, "the value has an encoding");
             }
         }
@@ -208,9 +210,9 @@ impl<V: Packed> Block<V> {
 
     /// Encodes all values anew, for another origin. `pack` appends an encoded value and returns its form.
     pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8) {
-        let mut bytes = origin.encoded();
-        let mut value = Vec::new();
-        bytes.reserve_exact(self.size());
+        let mut bytes = Vec::with_capacity(self.size());
+        let mut value = Vec::with_capacity(SCRATCH);
+        origin.write(&mut bytes);
         for entry in self.entries() {
             value.clear();
             let form = pack(&entry, &mut value);
@@ -221,6 +223,33 @@ impl<V: Packed> Block<V> {
         self.bytes = bytes.into();
     }
 
+    /// Replaces all entries by some with different names. Each value has form 0 and begins with `prefix`. Returns
+    /// false and changes nothing if they do not fit.
+    pub(crate) fn replace_all<'a>(
+        &mut self,
+        origin: &Origin,
+        prefix: u8,
+        entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> + Clone,
+    ) -> bool {
+        let sizes = entries.clone().map(|(name, value)| entry_size(name, 1 + value.len()));
+        let size = origin.size() + sizes.sum::<usize>();
+        if entries.len() > ENTRIES || size > BYTES {
+            return false;
+        }
+        let mut bytes = std::mem::take(&mut self.bytes).into_vec();
+        bytes.clear();
+        bytes.reserve_exact(size);
+        origin.write(&mut bytes);
+        for (name, value) in entries {
+            write_head(&mut bytes, name, 0, 1 + value.len());
+            bytes.extend_from_slice(name);
+            bytes.push(prefix);
+            bytes.extend_from_slice(value);
+        }
+        self.bytes = bytes.into();
+        true
+    }
+
     /// Puts an entry in place of another one, or of nothing. Returns false and changes nothing if the value
     /// has no encoding, or the block would become too large.
     pub(crate) fn put(&mut self, place: Range<usize>, name: &[u8], value: &V) -> bool {
@@ -228,32 +257,36 @@ impl<V: Packed> Block<V> {
             self.replace(place, [&[]; 3]);
             return true;
         }
-        self.put_with(place, name, value.origin(), BYTES, |origin, bytes| value.pack(origin, bytes))
+        self.put_within(place, name, value, BYTES)
+    }
+
+    /// Puts a value that is not vacant, unless the block would exceed `max` bytes.
+    fn put_within(&mut self, place: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
+        let origin = if self.is_empty() { value.origin() } else { self.origin() };
+        self.put_with(place, name, &origin, max, |bytes| value.pack(&origin, bytes))
     }
 
     /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value
-    /// has no encoding, or the block would exceed `max` bytes. A new block has the origin `first`.
+    /// has no encoding, or the block would exceed `max` bytes. `origin` is that of the block, unless it is new.
     pub(crate) fn put_with(
         &mut self,
-        mut place: Range<usize>,
+        place: Range<usize>,
         name: &[u8],
-        first: Origin,
+        origin: &Origin,
         max: usize,
-        pack: impl FnOnce(&Origin, &mut Vec<u8>) -> Option<u8>,
+        pack: impl FnOnce(&mut Vec<u8>) -> Option<u8>,
     ) -> bool {
-        let mut bytes = Vec::with_capacity(place.len().max(64));
-        let origin = if self.is_empty() { first } else { self.origin() };
-        let Some(form) = pack(&origin, &mut bytes) else { return false };
+        let mut bytes = Vec::with_capacity(place.len() + SCRATCH);
+        let Some(form) = pack(&mut bytes) else { return false };
         let length = bytes.len();
         if self.size() + name.len() + length > max {
             return false;
         }
+        if self.is_empty() {
+            origin.write(&mut bytes);
+        }
         write_head(&mut bytes, name, form, length);
         let (value, head) = bytes.split_at(length);
-        if self.is_empty() {
-            self.bytes = origin.encoded().into();
-            place = self.size()..self.size();
-        }
         self.replace(place, [head, name, value]);
         true
     }
@@ -277,8 +310,10 @@ impl<V: Packed> Block<V> {
             bytes.reserve_exact(new - old);
             bytes.resize(new, 0);
         }
-        bytes.copy_within(place.end..old, place.start + length);
-        bytes.truncate(new);
+        if new != old {
+            bytes.copy_within(place.end..old, place.start + length);
+            bytes.truncate(new);
+        }
         let mut at = place.start;
         for part in parts {
             bytes[at..at + part.len()].copy_from_slice(part);
@@ -304,14 +339,20 @@ impl<V: Packed> Block<V> {
 }
 
 impl Origin {
-    fn encoded(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(24);
-        bytes.push(0);
-        for number in [self.dot.incarnation().into(), self.dot.number(), self.time] {
-            write(&mut bytes, number);
+    fn numbers(&self) -> [u64; 3] {
+        [self.dot.incarnation().into(), self.dot.number(), self.time]
+    }
+
+    /// Returns the number of bytes that [`Self::write`] adds.
+    fn size(&self) -> usize {
+        1 + self.numbers().into_iter().map(varint::size).sum::<usize>()
+    }
+
+    fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.push(u8::try_from(self.size() - 1).expect("three numbers have at most 30 bytes"));
+        for number in self.numbers() {
+            write(bytes, number);
         }
-        bytes[0] = u8::try_from(bytes.len() - 1).expect("three numbers have at most 30 bytes");
-        bytes
     }
 
     /// Encodes the number of a change of the same incarnation.
@@ -341,6 +382,11 @@ impl Origin {
 fn write_head(bytes: &mut Vec<u8>, name: &[u8], form: u8, length: usize) {
     write(bytes, (name.len() as u64) << FORM_BITS | u64::from(form));
     write(bytes, length as u64);
+}
+
+/// Returns the size of an entry whose value has `length` bytes.
+const fn entry_size(name: &[u8], length: usize) -> usize {
+    varint::size((name.len() as u64) << FORM_BITS) + varint::size(length as u64) + name.len() + length
 }
 
 fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {

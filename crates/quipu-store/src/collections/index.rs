@@ -38,7 +38,7 @@ impl Index {
     /// Inserts a cell. `hash_of` returns the hash of any cell in the index.
     pub(crate) fn insert(&mut self, hash: u64, cell: u32, hash_of: impl Fn(u32) -> u64) {
         if self.shards.is_empty() {
-            self.shards.push(IndexSegment::default());
+            self.shards = vec![IndexSegment::default()];
         }
         while self.shards[self.shard(hash)].cells.len() >= FULL
             && self.shards[self.shard(hash)].bits < DEEPEST

@@ -324,7 +324,9 @@ fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool
     }
     let prefetch = |cell: &u32| _ = black_box(scores.score_at(*cell));
     let (groups, _) = cells.as_chunks::<STRIDE>();
-    groups.iter().for_each(|[.., last]| prefetch(last));
+    for [.., last] in groups {
+        prefetch(last);
+    }
     let start = STRIDE * groups.partition_point(|[.., last]| passes(last));
     let group = &cells[start..cells.len().min(start + STRIDE - 1)];
     group.iter().for_each(prefetch);

@@ -67,6 +67,8 @@ impl<T: Default> Slab<T> {
     fn push(&mut self, value: T) -> u32 {
         let cell = self.end();
         if cell.is_multiple_of(BLOCK) {
+            // Most slabs never get a second block.
+            self.blocks.reserve_exact(1);
             self.blocks.push(Vec::with_capacity(match self.blocks.len() {
                 0 => 0,
                 1..LARGE => BLOCK / 8,

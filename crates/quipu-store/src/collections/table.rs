@@ -97,12 +97,10 @@ impl<V> Table<V> {
         }
     }
 
-    /// Reads the entry that most likely has a name, so that it is cached. The result depends on it.
+    /// Returns the cell that most likely has a name, without reading any entry.
     #[inline]
-    pub(crate) fn touch(&self, name: &[u8]) -> u64 {
-        let entry =
-            self.index.find(self.hasher.hash_one(name), |_| true).and_then(|cell| self.entries.get(cell));
-        entry.is_some_and(Option::is_some).into()
+    pub(crate) fn guess(&self, name: &[u8]) -> Option<u32> {
+        self.index.find(self.hasher.hash_one(name), |_| true)
     }
 
     #[inline]

@@ -328,17 +328,24 @@ impl<'a> Content<'a> {
         self.object().map_or(NEVER, Object::expiry)
     }
 
-    /// Reads the memory that most commands on the string, a field or a member need. The result depends on it.
+    /// Returns the cell that most likely has a field or a member, if there is a table of them.
     #[inline]
-    pub(crate) fn touch(self, name: &[u8]) -> u64 {
+    pub(crate) fn guess_cell(self, name: &[u8]) -> Option<u32> {
         match self {
-            Self::Object(object) => object.expiry() ^ object.scalar.touch(),
-            Self::Hash(fields) => match fields.table() {
-                Some(table) => table.get(name).map_or(0, Scalar::touch),
-                None => fields.touch(name),
-            },
-            Self::Set(members) => members.touch(name),
-            Self::SortedSet(scores) => scores.touch(name),
+            Self::Hash(fields) => fields.table()?.guess(name),
+            Self::Set(members) => members.table()?.guess(name),
+            Self::SortedSet(scores) => scores.table()?.guess(name),
+            _ => None,
+        }
+    }
+
+    /// Reads a small collection, or the entry at a cell of a large one. The result depends on it.
+    #[inline]
+    pub(crate) fn touch(self, cell: u32) -> u64 {
+        match self {
+            Self::Hash(fields) => fields.touch(cell, Scalar::touch),
+            Self::Set(members) => members.touch(cell),
+            Self::SortedSet(scores) => scores.touch(cell, |entry| entry.score().map_or(0, f64::to_bits)),
             _ => 0,
         }
     }

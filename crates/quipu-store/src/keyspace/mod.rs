@@ -276,14 +276,18 @@ impl Keyspace {
             match self.at(*cell) {
                 None | Some((_, Content::Counter([_]))) => {}
                 Some((_, Content::Object(object))) => objects.push(object),
-                Some((_, part)) => parts.extend(names.get(index).map(|[_, member]| (part, member))),
+                Some((_, part)) => {
+                    if let Some([_, member]) = names.get(index) {
+                        parts.push((part, part.guess_cell(member).unwrap_or(u32::MAX)));
+                    }
+                }
             }
         }
         black_box(objects.iter().fold(false, |all, object| all ^ object.touch()));
         black_box(
             objects.iter().fold(0, |all, object| all ^ object.scalar.touch() ^ object.expiries.touch()),
         );
-        black_box(parts.iter().fold(0, |all, (part, member)| all ^ part.touch(member)));
+        black_box(parts.iter().fold(0, |all, (part, cell)| all ^ part.touch(*cell)));
     }
 
     /// Returns the entries of an index of expiries, and prefetches their keys in batches.
@@ -422,6 +426,11 @@ impl Keyspace {
             let fields = self.contents.part_mut::<Fields>(short).filter(|fields| !fields.has_expiries())?;
             let was_visible = fields.is_visible();
             fields.apply_to(field, change, &cx);
+            (was_visible, fields)
+        } else if let Change::WriteFields { time, fields: written, .. } = change {
+            let fields = self.contents.part_mut::<Fields>(short).filter(|fields| !fields.has_expiries())?;
+            let was_visible = fields.is_visible();
+            fields.write(written, *time, author, self.seed);
             (was_visible, fields)
         } else if let Change::Part { change: AnyChange::List(change), .. } = change {
             let list = self.contents.part_mut::<List>(short)?;

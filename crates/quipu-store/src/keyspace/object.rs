@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use quipu_crdt::wire;
 use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
 
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry};
@@ -212,6 +213,7 @@ impl Object {
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
+            Change::WriteFields { time, fields, .. } => self.write_fields(fields, *time, author, env),
             Change::FieldExpiry { key, field, expiry } => {
                 self.change_scalar_dyn(&Target::field(key, field), env, &|it| expiry.add_to(it, author));
             }
@@ -222,9 +224,8 @@ impl Object {
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Hll { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
-                self.change_parts(env, |parts| {
-                    parts.get_mut::<HllShares>(env.seed).add(author.dot, &registers, mark);
-                });
+                let add = |hll: &mut HllShares| hll.add(author.dot, &registers, mark);
+                self.change_parts(env, |parts| add(parts.get_mut(env.seed)));
             }
             Change::Part { change, .. } => {
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
@@ -270,6 +271,16 @@ impl Object {
                 self.free(&is_old, author, increments, env);
             }
             _ => {}
+        }
+    }
+
+    fn write_fields(&mut self, fields: &[(&Bytes, &Bytes)], time: u64, author: &Author<'_>, env: Env<'_>) {
+        if self.expired.is_none() {
+            return self.parts.get_mut::<Fields>(env.seed).write(fields, time, author, env.seed);
+        }
+        for (field, value) in fields {
+            let at = Target::field(&[], field);
+            self.change_scalar_dyn(&at, env, &|scalar| scalar.write(author, time, value, &[]));
         }
     }
 

@@ -140,6 +140,9 @@ impl Replay {
         match (change, change.field()) {
             (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => self.forget_increment(key, field),
+            (Change::WriteFields { fields, .. }, _) => {
+                fields.iter().for_each(|(field, _)| self.forget_increment(key, field));
+            }
             _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
                 self.edit(key, None, |note| {
                     note.increments.clear();

@@ -125,6 +125,14 @@ pub(crate) enum Change<'a> {
     Retain { key: &'a Bytes, since: u64, until: u64 },
     /// Sets or retains the expiry of a hash field. Since format 6.
     FieldExpiry { key: &'a Bytes, field: &'a Bytes, expiry: FieldExpiry },
+    /// Writes fields of a hash in order, each like a [`Change::Write`] without `seen`. Since format 6.
+    WriteFields {
+        key: &'a Bytes,
+        /// The author's wall clock in milliseconds.
+        time: u64,
+        #[serde(borrow, deserialize_with = "super::small_vec")]
+        fields: Few<(&'a Bytes, &'a Bytes)>,
+    },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -230,6 +238,7 @@ impl Change<'_> {
                 | Self::Mode { .. }
                 | Self::Event { .. }
                 | Self::FieldExpiry { .. }
+                | Self::WriteFields { .. }
                 | Self::Retain { .. }
         ) {
             6
@@ -256,6 +265,7 @@ impl Change<'_> {
         use Change::{Add, Hll, Increment, Part, Patch, Write};
         match self {
             Part { change, .. } => change.adds(),
+            Self::WriteFields { .. } => true,
             Self::Bit { digit, .. } => *digit != Digit::Zero,
             _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
         }
@@ -276,6 +286,7 @@ impl Change<'_> {
         match self {
             Self::Add { members, .. } | Self::Remove { members, .. } => members.first().map(|name| &name[..]),
             Self::Part { change: AnyChange::SortedSet(change), .. } => change.member(),
+            Self::WriteFields { fields, .. } => fields.first().map(|(field, _)| &field[..]),
             _ => self.field(),
         }
         .unwrap_or_default()
@@ -287,6 +298,7 @@ impl Change<'_> {
             Self::Add { .. } | Self::Remove { .. } => Some(Kind::Set),
             Self::Part { change: AnyChange::SortedSet(_), .. } => Some(Kind::SortedSet),
             Self::Part { change: AnyChange::List(_), .. } => Some(Kind::List),
+            Self::WriteFields { .. } => Some(Kind::Hash),
             _ => self.field().map(|_| Kind::Hash),
         }
     }
@@ -327,6 +339,7 @@ impl Change<'_> {
             | Self::Expiry { key, .. }
             | Self::Retain { key, .. }
             | Self::FieldExpiry { key, .. }
+            | Self::WriteFields { key, .. }
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],

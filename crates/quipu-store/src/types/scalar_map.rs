@@ -69,12 +69,12 @@ impl<T: ScalarTable> ScalarMap<T> {
         if let Self::Large(large) = self { Some(large.table()) } else { None }
     }
 
-    /// Reads the memory that most commands on a name need. The result depends on it.
+    /// Reads the block, or the entry at a cell with `read`, so that it is cached. The result depends on it.
     #[inline]
-    pub(crate) fn touch(&self, name: &[u8]) -> u64 {
+    pub(crate) fn touch(&self, cell: u32, read: impl FnOnce(&T::Entry) -> u64) -> u64 {
         match self {
             Self::Small(block) => block.touch(),
-            Self::Large(large) => large.table().touch(name),
+            Self::Large(large) => large.table().value_at(cell).map_or(0, read),
         }
     }
 

@@ -104,7 +104,9 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
 /// Returns the lane of a change that can race.
 const fn lane_of(change: &Change<'_>) -> Option<Lane> {
     Some(match change {
-        Change::Write { .. } | Change::Patch { .. } | Change::Bit { .. } => Lane::Values,
+        Change::Write { .. } | Change::WriteFields { .. } | Change::Patch { .. } | Change::Bit { .. } => {
+            Lane::Values
+        }
         Change::Increment { .. }
         | Change::Part { change: AnyChange::SortedSet(ScoreChange::Increment { .. }), .. } => {
             Lane::Increments
@@ -146,6 +148,9 @@ impl<'a> Unseen<'a> {
                 Some(field) => self.field(name, key, field, value),
                 None => self.string(name, key, *time, Some(value)),
             },
+            Change::WriteFields { fields, .. } => {
+                fields.iter().find_map(|(field, value)| self.field(name, key, field, value))
+            }
             Change::Patch { time, .. } => self.string(name, key, *time, None),
             Change::Bit { at, digit: Digit::One, .. } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
             Change::Increment { at, .. } => self.increment(at),

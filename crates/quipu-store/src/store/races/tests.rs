@@ -27,6 +27,7 @@ const RACES: &[(&str, &str, &str, RaceKind)] = &[
     ("SET k 0", "SET k 1", "SET k 2 EX 100", Overwrite),
     ("SET k 0", "APPEND k 1", "APPEND k 2", Overwrite),
     ("HSET k a 0", "HSET k a 1", "HSET k a 2", Overwrite),
+    ("HSET k a 0", "HSET k b 1 a 1", "HSET k c 2 a 2", Overwrite),
     ("ZADD k 0 a", "ZADD k 1 a", "ZADD k 2 a", Overwrite),
     ("", "ZADD k 1 a; ZCOUNT k -inf +inf", "ZADD k 2 b; ZCARD k", Count),
     ("", "RPUSH k a; EXPIRE k 100; LLEN k", "RPUSH k b; LLEN k", Count),

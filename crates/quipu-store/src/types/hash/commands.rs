@@ -4,17 +4,23 @@ pub(crate) mod expiry;
 
 use std::borrow::Cow;
 
-use crate::types::stock::writes::renew_stock;
 use quipu_rdb::Value;
+use serde_bytes::Bytes;
 
 use super::Fields;
 use crate::causal::{NEVER, real_expiry};
+use crate::format::FIELD_BATCHES;
+use crate::keyspace::Content;
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
 use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
+use crate::types::stock::writes::renew_stock;
 use crate::types::string::Visible;
-use crate::types::{Change, Target};
+use crate::types::{Change, Few, Target, distinct_names};
+
+/// Maximum size of the fields and values of one change, in bytes. A frame can end between larger ones.
+const MAX_BATCH: usize = 1 << 16;
 
 pub(crate) fn hset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, write_all(store, args, "hset")?)
@@ -29,7 +35,13 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let key = args[0];
     let (pairs, []) = args[1..].as_chunks::<2>() else { return Err(ErrorReply::wrong_number(command)) };
-    store.part::<Fields>(key)?;
+    if let Some(new) = new_plain_fields(store, key, pairs)? {
+        let fields = pairs.iter().map(|[field, value]| (Bytes::new(field), Bytes::new(value))).collect();
+        store.refresh(key);
+        store.change(&Change::WriteFields { key: Bytes::new(key), time: store.now(), fields });
+        races::note_added(store, key, new.iter().copied());
+        return Ok(new.len());
+    }
     store.refresh(key);
     let mut new = 0;
     for [field, value] in pairs {
@@ -39,6 +51,27 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
         new += usize::from(is_new);
     }
     Ok(new)
+}
+
+/// Returns the fields that a hash lacks, if one change can write all pairs. That change names no increments, so
+/// neither these fields nor expired content may have any.
+fn new_plain_fields<'a>(store: &Store, key: &[u8], pairs: &[[&'a [u8]; 2]]) -> Result<Option<Few<&'a [u8]>>> {
+    let fields = store.part::<Fields>(key)?;
+    let is_whole = match store.keys.content(key) {
+        Some(Content::Object(object)) => fields.is_some() && object.expired.is_none(),
+        content => fields.is_some() || content.is_none(),
+    };
+    let size: usize = pairs.as_flattened().iter().map(|text| text.len()).sum();
+    if store.format() < FIELD_BATCHES || !is_whole || size > MAX_BATCH {
+        return Ok(None);
+    }
+    let mut are_plain = true;
+    let new = distinct_names(pairs.iter().map(|[field, _]| *field).filter(|field| {
+        let is_there = fields.map_or(Some(false), |fields| fields.has_plain(field));
+        are_plain &= is_there.is_some();
+        is_there == Some(false)
+    }));
+    Ok(are_plain.then_some(new))
 }
 
 pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

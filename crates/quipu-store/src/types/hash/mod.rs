@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use quipu_rdb::{mark, put_number, put_text};
+use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
@@ -50,6 +51,36 @@ impl Fields {
         if !is_done {
             self.change(field, seed, |scalar| scalar.apply(change, author, history, mark));
         }
+    }
+
+    /// Writes values in place of those that the author had seen. It had seen no increments of others there.
+    pub(crate) fn write(&mut self, fields: &[(&Bytes, &Bytes)], time: u64, author: &Author<'_>, seed: u64) {
+        if let Self::Small(block) = self
+            && packed::write_object(block, fields, time, author)
+        {
+            return;
+        }
+        for (field, value) in fields {
+            if let Self::Small(block) = self
+                && packed::write_value(block, field, time, value, author)
+            {
+                continue;
+            }
+            self.change(field, seed, |scalar| scalar.write(author, time, value, &[]));
+        }
+    }
+
+    /// Returns whether a field exists, or `None` if it has more than one written value: increments, an expiry or
+    /// concurrent values.
+    #[inline]
+    pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
+        let is_plain = match self {
+            Self::Small(block) => block.find(field).ok().map(|entry| entry.form < 2),
+            Self::Large(large) => {
+                large.table.get(field).map(|scalar| scalar.is_one_write() && scalar.is_alive())
+            }
+        };
+        is_plain.map_or(Some(false), |is_plain| is_plain.then_some(true))
     }
 
     #[inline]

@@ -145,12 +145,12 @@ impl Members {
         if let Self::Large(large) = self { Some(&large.table) } else { None }
     }
 
-    /// Reads the memory that most commands on a member need. The result depends on it.
+    /// Reads the block, or the member at a cell, so that it is cached. The result depends on it.
     #[inline]
-    pub(crate) fn touch(&self, member: &[u8]) -> u64 {
+    pub(crate) fn touch(&self, cell: u32) -> u64 {
         match self {
             Self::Small(block) => block.touch(),
-            Self::Large(large) => large.table.touch(member),
+            Self::Large(large) => large.table.value_at(cell).map_or(0, |[.., last]| (*last).into()),
         }
     }
 

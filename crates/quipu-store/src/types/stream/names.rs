@@ -17,7 +17,7 @@ pub(super) struct Names(Vec<Box<[u8]>>);
 impl Names {
     /// Encodes names and values by turns.
     pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
-        let names = || texts.iter().step_by(2).map(|name| name.as_ref());
+        let names = || texts.iter().step_by(2).map(|name| (*name).as_ref());
         let known =
             self.0.iter().position(|known| self::texts(known).eq(names())).or_else(|| self.add(names()));
         let mut content = Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());

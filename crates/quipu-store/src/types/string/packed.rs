@@ -11,6 +11,8 @@
 
 use std::borrow::Cow;
 
+use serde_bytes::Bytes;
+
 use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
@@ -157,7 +159,12 @@ pub(crate) fn text(form: u8, value: &[u8]) -> Cow<'_, [u8]> {
 /// Returns a written value without the change that wrote it.
 #[inline]
 pub(super) fn written(form: u8, mut bytes: &[u8]) -> &[u8] {
-    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
+    let mut numbers = if form == 0 { 1 } else { 3 };
+    while numbers > 0
+        && let Some(byte) = bytes.split_off_first()
+    {
+        numbers -= u8::from(*byte < 128);
+    }
     bytes
 }
 
@@ -204,9 +211,7 @@ pub(crate) fn apply(
     author: &Author<'_>,
 ) -> bool {
     match change {
-        Change::Write { time, value, .. } if value.len() < BYTES => {
-            write_value(block, field, *time, value, author)
-        }
+        Change::Write { time, value, .. } => write_value(block, field, *time, value, author),
         Change::Increment { total, by, .. } => increment(block, field, total, by, author.dot).is_some(),
         _ => false,
     }
@@ -221,26 +226,56 @@ pub(crate) fn write_value(
     author: &Author<'_>,
 ) -> bool {
     let dot = author.dot;
+    let change = Origin { dot, time };
+    let origin = if block.is_empty() { change } else { block.origin() };
     let place = match block.find(field) {
         Err(count) if count < ENTRIES => block.size()..block.size(),
-        Ok(mut entry) if entry.form < 2 => {
-            let (known, _) = take_change(entry.form, &block.origin(), &mut entry.value);
-            if !is_seen(author, known) {
-                return false;
-            }
-            entry.place
-        }
+        Ok(entry) if is_replaced(entry.form, entry.value, &origin, author) => entry.place,
         _ => return false,
     };
-    let origin = Origin { dot, time };
     let is_last = place.end == block.size();
-    let is_put = block.put_with(place, field, origin, BYTES, |origin, bytes| {
-        Some(pack_value((dot, time, value), true, origin, bytes))
-    });
+    let pack = |bytes: &mut Vec<u8>| Some(pack_value((dot, time, value), true, &origin, bytes));
+    let is_put = value.len() < BYTES && block.put_with(place, field, &origin, BYTES, pack);
     if is_put && is_last {
-        renew(block, &origin);
+        renew(block, origin, &change);
     }
     is_put
+}
+
+/// Writes a block anew, if the fields begin with all that it has, and the author had seen their values. That is
+/// how applications store objects. Otherwise returns false and changes nothing.
+pub(crate) fn write_object(
+    block: &mut Block<Scalar>,
+    fields: &[(&Bytes, &Bytes)],
+    time: u64,
+    author: &Author<'_>,
+) -> bool {
+    if !(1..=ENTRIES).contains(&fields.len()) {
+        return false;
+    }
+    let mut known = 0;
+    let mut origin = None;
+    for (name, form, value) in block.parts() {
+        let is_same = fields.get(known).is_some_and(|(field, _)| name == &field[..]);
+        if !is_same || !is_replaced(form, value, origin.get_or_insert_with(|| block.origin()), author) {
+            return false;
+        }
+        known += 1;
+    }
+    let is_repeated = |at: usize| fields[..at].iter().any(|(field, _)| *field == fields[at].0);
+    let entries = fields.iter().map(|(field, value)| (&field[..], &value[..]));
+    // The change is the origin, so the difference of its number is 0.
+    !(known..fields.len()).any(is_repeated)
+        && block.replace_all(&Origin { dot: author.dot, time }, 0, entries)
+}
+
+/// Returns true if an entry has only a written value, which the author had seen.
+fn is_replaced(form: u8, mut value: &[u8], origin: &Origin, author: &Author<'_>) -> bool {
+    match form {
+        0 => is_seen(author, origin.take_number(&mut value)),
+        1 => is_seen(author, origin.take(&mut value)),
+        _ => false,
+    }
 }
 
 /// Sets the only sum of a field, if it has the same length afterwards.
@@ -270,8 +305,7 @@ pub(crate) fn increment(
 
 /// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes
 /// several fields often writes all, and then they take less memory.
-fn renew(block: &mut Block<Scalar>, change: &Origin) {
-    let origin = block.origin();
+fn renew(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
     let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
     let first = block.entries().next().filter(|first| first.form == 1 && first.place.end < block.size());
     let is_written = |mut first: BlockEntry<'_>| {

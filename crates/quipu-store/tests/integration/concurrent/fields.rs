@@ -1,7 +1,7 @@
-//! Expiries of hash fields, since format 6.
+//! Expiries of hash fields, and changes of several fields. Both came with format 6.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, EventFilter, FORMAT, Replies, Store, execute};
+use quipu_store::{Cursor, Database, EventFilter, FORMAT, OLDEST, Replies, Store, execute};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -190,4 +190,26 @@ fn fields_get_no_ttl_while_a_site_runs_an_older_release() {
         assert!(show(&replies.take()[0]).contains("older Quipu"), "{line}");
     }
     assert_eq!(show(&sites.call(0, "HGETEX h PERSIST FIELDS 1 f")), "{1}");
+}
+
+#[test]
+fn one_change_for_several_fields_merges_like_one_for_each() {
+    for (before, first, later, values) in [
+        ("HSET h a 0 b 0", "HSET h a 1 b 1", "HSET h b 2 c 2", "1 2 2"),
+        ("HSET h a 0 b 0", "HSET h a 1 b 1 c 1", "HSET h a 2 b 2", "2 2 1"),
+        ("HSET h a 0 b 0", "HSET h a 1 b 1", "HDEL h a b; HSET h c 2 c 3", "1 1 3"),
+        ("HSET h a 0 b 0 c 0", "HSET h a 1 b 1 a 2; HSET h c 1", "DEL h", "2 1 1"),
+        ("", "HSET h a 1 b 1 c 1 a 2", "HINCRBY h b 5", "2 6 1"),
+        ("HINCRBY h b 5", "HSET h c 1", "HSET h a 2 b 2", "2 2 1"),
+    ] {
+        // Format 4 has a change for each field.
+        for (format, site) in [(OLDEST, 0), (OLDEST, 1), (FORMAT, 0), (FORMAT, 1)] {
+            let mut sites = Sites::apart(format, before, (site, first), (1 - site, later), 1);
+            let shown = ["a", "b", "c"].map(|field| answers(&mut sites, &format!("HGET h {field}")));
+            for site in 0..2 {
+                let shown = shown.each_ref().map(|both| &both[site][..]).join(" ");
+                assert_eq!(shown, values, "{first} and {later} in format {format}");
+            }
+        }
+    }
 }
