@@ -53,7 +53,7 @@ impl CommandSpec {
     }
 
     /// Returns true for a call that reads streams with `BLOCK`.
-    pub(crate) fn has_block_option(&self, args: Args<'_>) -> bool {
+    fn has_block_option(&self, args: Args<'_>) -> bool {
         self.reading(args).is_some_and(|reading| reading.block.is_some())
     }
 

@@ -181,9 +181,6 @@ impl<'a> Context<'a> {
             WRONG_NUMBER
         } else if command.keys_in(&args[1..]).any(|at| args[at + 1].starts_with(RESERVED)) {
             "ERR this key is reserved for the server"
-        } else if command.has_block_option(&args[1..]) {
-            let name = String::from_utf8_lossy(args[0]);
-            return Some(format!("ERR {name} command is not allowed with BLOCK option from scripts"));
         } else if command.writes && self.state.is_read_only {
             READ_ONLY
         } else if command.writes && self.state.hides_writes {

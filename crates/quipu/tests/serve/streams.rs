@@ -90,3 +90,14 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
         client.until("XPENDING x g", |reply| reply.starts_with("*[:200 "));
     }
 }
+
+#[test]
+fn a_script_reads_with_block_and_does_not_wait() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    let read =
+        "EVAL \"return redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 'x', '>')\" 1 x";
+    client.expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK"), (read, "$-1")]);
+    client.call("XADD x * job one");
+    assert_eq!(jobs(&client.call(read)), ["one"]);
+}
