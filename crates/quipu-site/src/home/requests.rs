@@ -308,7 +308,7 @@ impl Requests {
         let cancellation = || Arc::new(Task { key: request.task.key.clone(), ..Task::default() });
         let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
         outbox.scripts.prepare(&mut task, format, cx.store, |script| {
-            cx.out.push(Effect::Send(home, script.encode().into()))
+            cx.out.push(Effect::Send(home, script.encode().into()));
         });
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;

@@ -337,7 +337,7 @@ mod tests {
     #[test]
     fn a_frame_is_shared_with_its_message_but_not_with_a_whole_file() {
         let buffer = Rope::sharing(vec![7; 4 * MIN_WHOLE]);
-        let is_shared = |slice: &[u8]| std::ptr::eq(&*Rope::from(slice).clone(), slice);
+        let is_shared = |slice: &[u8]| Rope::from(slice).clone().as_ptr() == slice.as_ptr();
         assert!(is_shared(&buffer[4..]) && !is_shared(&buffer[..2 * MIN_WHOLE]));
     }
 
@@ -347,7 +347,7 @@ mod tests {
         let value = (1_u8, serde_bytes::Bytes::new(&input[10..]), 2_u8);
         let mut rope = Rope::default();
         rope.encode(&value);
-        assert!(rope.pieces(0).any(|piece| std::ptr::eq(piece, &input[10..])));
+        assert!(rope.pieces(0).any(|piece| piece.as_ptr() == input[10..].as_ptr()));
         assert!(*rope == postcard::to_allocvec(&value).unwrap());
     }
 }

@@ -189,7 +189,8 @@ mod tests {
     fn only_slices_of_a_shared_buffer_are_found() {
         let (shared, plain) = (SharedBytes::new(vec![1; 100]), vec![1; 100]);
         for range in [0..100, 0..1, 99..100, 20..50] {
-            assert!(std::ptr::eq(&*SharedBytes::of(&shared[range.clone()]), &shared[range.clone()]));
+            let slice = &shared[range.clone()];
+            assert_eq!(SharedBytes::of(slice).as_ptr_range(), slice.as_ptr_range());
             assert!(SharedBytes::find(&plain[range]).is_none());
         }
         let plain = shared.try_into_vec().unwrap();
@@ -199,9 +200,9 @@ mod tests {
     #[test]
     fn a_value_keeps_its_buffer_only_if_it_nearly_fills_it() {
         let shared = SharedBytes::new((0..170).collect());
-        assert!(!std::ptr::eq(&*StoredBytes::of(&shared[20..]), &shared[20..]));
+        assert_ne!(StoredBytes::of(&shared[20..]).as_ptr(), shared[20..].as_ptr());
         let value = StoredBytes::of(&shared[5..165]);
-        assert!(std::ptr::eq(&*value, &shared[5..165]));
+        assert_eq!(value.as_ptr_range(), shared[5..165].as_ptr_range());
         let shared = shared.try_into_vec().unwrap_err();
         assert_eq!(value.clone().into_vec(), shared[5..165]);
         let address = shared.as_ptr();

@@ -115,9 +115,11 @@ fn run_queue(
     let start = session.out().bytes.len();
     session.out().array(queue.len());
     for (command, mut args) in queue {
-        let shared = share_large(&mut args);
+        let large = share_large(&mut args);
         let mut args = borrowed(&args);
-        shared.iter().for_each(|(index, arg)| args[*index] = arg);
+        for (index, arg) in &large {
+            args[*index] = arg;
+        }
         let begin = session.out().bytes.len();
         // A batch begins if its first command advances the position under its key.
         let begins_batch = command.begins_batch(&args[1..]);
