@@ -152,6 +152,8 @@ fn an_import_says_that_the_server_cannot_write() {
     let (site, dir) = (Site::start("paris", ""), TempDir::new());
     let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
+    // The writes of the start must not fail, or the import would be refused before it has begun.
+    site.client().expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
     site.limit_files("0");
     let mut import = Command::new(program());
     import.arg("import").arg(&file).args(["--server", &format!("127.0.0.1:{}", site.port)]);
