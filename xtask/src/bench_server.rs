@@ -29,7 +29,7 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benc
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 15 minutes):
+Parts (default: all, about 20 minutes):
   redis   INCR beside Redis without persistence; the memory of small keys; the bytes between sites
   valkey  18 workloads beside Valkey, both with a replica and a sync each second
   lua     CPU time of Lua programs that call no command, beside Redis
