@@ -282,11 +282,22 @@ fn finish(command: &mut Command) -> Result<String, String> {
 
 /// The processor time of a running process in seconds, without its children: in the program, and in the kernel.
 pub(crate) fn processor_seconds(id: u32) -> Option<[f64; 2]> {
+    stat_seconds(id, 11)
+}
+
+/// Returns the CPU time of all child processes of this one that have ended, in seconds.
+pub(crate) fn children_cpu_seconds() -> Result<f64, String> {
+    let [program, kernel] = stat_seconds(std::process::id(), 13).ok_or("/proc cannot be read")?;
+    Ok(program + kernel)
+}
+
+/// Returns two consecutive times in the status of a process, in seconds.
+fn stat_seconds(id: u32, first: usize) -> Option<[f64; 2]> {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
     // The command's name may contain any character, so fields are counted from its closing bracket.
     let fields: Vec<_> = stat[stat.rfind(')')? + 2..].split(' ').collect();
     let seconds = |field: usize| Some(fields.get(field)?.parse::<f64>().ok()? / 100.0);
-    Some([seconds(11)?, seconds(12)?])
+    Some([seconds(first)?, seconds(first + 1)?])
 }
 
 fn repeated(times: usize, mut measure: impl FnMut() -> Result<f64, String>) -> Result<Vec<f64>, String> {

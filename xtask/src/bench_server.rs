@@ -1,7 +1,7 @@
 //! `cargo xtask bench server`: measures `quipu serve` beside Redis and Valkey, in the same run.
 //!
 //! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Rounds alternate between the
-//! servers, and each figure is compared with the other server's in the same round, so that a slow moment of the machine
+//! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
 //! affects both. Tables go to stdout, and progress to stderr.
 //!
 //! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`: the parts, each with a table of `docs/benchmarks.md`.
@@ -40,7 +40,8 @@ Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
   --rounds N       Rounds of which the median is shown (default: 3 for valkey, 9 for home, otherwise 5)
-  --only TEXT      Measure only the rows of one part with this text in their name; can be repeated
+  --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
+                   For valkey, also print the wall time and the CPU times of one command
   --megabytes N    Size of the large value (default: 512)
   --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
 
@@ -145,7 +146,7 @@ pub(crate) fn run(options: &Options) -> Result<String, String> {
         }
     }
     match &missed[..] {
-        _ if options.is_quick => Ok("\nall results are correct; the figures of --quick mean little".into()),
+        _ if options.is_quick => Ok("\nall results are correct; the numbers of --quick mean little".into()),
         [] => Ok("\nall targets met".into()),
         _ => Err(format!("\nmissed: {}", missed.join("; "))),
     }
@@ -155,7 +156,7 @@ fn existing(file: &str) -> Result<PathBuf, String> {
     std::fs::canonicalize(file).map_err(|error| format!("cannot use {file}: {error}"))
 }
 
-/// A Markdown table, and the targets that its figures have missed.
+/// A Markdown table, and the targets that its numbers have missed.
 struct Table {
     text: String,
     missed: Vec<String>,
@@ -174,13 +175,13 @@ impl Table {
         self.text.push_str(&row);
     }
 
-    /// Returns the cell for a figure with a target. One that misses it is bold.
-    fn judged(&mut self, what: &str, figure: f64, is_met: bool) -> String {
+    /// Returns the cell for a number with a target. One that misses it is bold.
+    fn judged(&mut self, what: &str, number: f64, is_met: bool) -> String {
         if is_met {
-            return format!("{figure:.2}");
+            return format!("{number:.2}");
         }
-        self.missed.push(format!("{what} ({figure:.2})"));
-        format!("**{figure:.2}**")
+        self.missed.push(format!("{what} ({number:.2})"));
+        format!("**{number:.2}**")
     }
 
     /// Prints the table, and returns the missed targets.
@@ -198,9 +199,9 @@ fn median(samples: impl Iterator<Item = f64>) -> f64 {
     f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
 }
 
-fn geometric_mean(figures: impl ExactSizeIterator<Item = f64>) -> f64 {
-    let count = figures.len() as f64;
-    figures.product::<f64>().powf(count.recip())
+fn geometric_mean(numbers: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = numbers.len() as f64;
+    numbers.product::<f64>().powf(count.recip())
 }
 
 #[cfg(test)]
@@ -218,7 +219,7 @@ mod tests {
 
     #[test]
     fn medians_and_means() {
-        let close = |figure: f64, expected: f64| assert!((figure - expected).abs() < 1e-9, "{figure}");
+        let close = |number: f64, expected: f64| assert!((number - expected).abs() < 1e-9, "{number}");
         close(median([9.0, 1.0, 2.0].into_iter()), 2.0);
         close(median([9.0, 1.0, 2.0, 4.0].into_iter()), 3.0);
         close(geometric_mean([1.0, 4.0].into_iter()), 2.0);

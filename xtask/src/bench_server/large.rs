@@ -1,6 +1,6 @@
 //! The part `large`: the peak memory of a server and its replica with one large value, beside Valkey.
 //!
-//! A figure is the peak resident size during a step, minus that of the idle server. A step lasts until the servers are
+//! A number is the peak resident size during a step, minus that of the idle server. A step lasts until the servers are
 //! idle again, so it includes the snapshot or the rewrite of the log that it causes. Valkey's child processes are left out.
 
 use std::thread::sleep;

@@ -43,8 +43,8 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         ratios.push(ratio);
     }
     let worst = ratios.iter().copied().fold(0.0, f64::max);
-    for (name, figure) in [("geometric mean", geometric_mean(ratios.into_iter())), ("worst", worst)] {
-        table.add(name, &[String::new(), String::new(), format!("{figure:.2}")]);
+    for (name, number) in [("geometric mean", geometric_mean(ratios.into_iter())), ("worst", worst)] {
+        table.add(name, &[String::new(), String::new(), format!("{number:.2}")]);
     }
     Ok(table.finish())
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::client::Client;
 use super::servers::{Load, Server, quipu_pair, valkey_pair};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
+use crate::bench::children_cpu_seconds;
 
 /// The speeds to reach: at pipeline 1, at pipeline 16, and as the mean at pipeline 16.
 const SPEEDS: [f64; 2] = [1.0, 1.1];
@@ -77,8 +78,8 @@ const WORKLOADS: [Workload; 18] = [
 /// The result of one run.
 struct Run {
     per_second: f64,
-    /// The CPU time of the server, and that of the server and its replica, in seconds.
-    cpu: [f64; 2],
+    /// The CPU times of the server, of its replica and of `redis-benchmark`, in seconds.
+    cpu: [f64; 3],
 }
 
 pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
@@ -99,12 +100,16 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
             "CPU time of both servers",
         ],
     );
+    let mut times = Table::new(
+        "Wall time and CPU times of one command, in microseconds:",
+        &["workload", "pipeline", "server", "wall time", "server's CPU time", "replica's", "benchmark's"],
+    );
     let mut rows = Vec::new();
     for (index, workload) in workloads.iter().enumerate() {
         eprintln!("valkey {}/{}: {}", index + 1, workloads.len(), workload.name);
-        let [single, ..] =
-            ratios(options, &pairs, workload, Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
-        let [speed, own, both] = ratios(options, &pairs, workload, Load::new(16, workload.requests))?;
+        let mut ratios = |load| ratios(options, &pairs, workload, load, &mut times);
+        let [single, ..] = ratios(Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
+        let [speed, own, both] = ratios(Load::new(16, workload.requests))?;
         verify(&pairs, workload)?;
         let cells = [
             table.judged(&format!("{}, pipeline 1", workload.name), single, single >= SPEEDS[0]),
@@ -121,27 +126,37 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         cells[1] = table.judged("the mean at pipeline 16", means[1], means[1] >= MEAN_SPEED);
     }
     table.add("geometric mean", &cells);
-    Ok(table.finish())
+    let missed = table.finish();
+    if !options.only.is_empty() {
+        times.finish();
+    }
+    Ok(missed)
 }
 
-/// Returns the medians of Quipu's speed and of both its CPU times, as multiples of Valkey's.
+/// Returns the medians of Quipu's speed and of both its CPU times, as multiples of Valkey's. Adds the times of
+/// one command at each server to `times`.
 fn ratios(
     options: &Options,
     pairs: &[[Server; 2]; 2],
     workload: &Workload,
     load: Load,
+    times: &mut Table,
 ) -> Result<[f64; 3], String> {
     let load = Load { requests: options.requests(load.requests), ..load };
     let mut rounds = Vec::new();
     for _ in 0..options.rounds(3) {
-        let (ours, theirs) = (run(&pairs[0], workload, load)?, run(&pairs[1], workload, load)?);
-        rounds.push([
-            ours.per_second / theirs.per_second,
-            ours.cpu[0] / theirs.cpu[0],
-            ours.cpu[1] / theirs.cpu[1],
-        ]);
+        rounds.push([run(&pairs[0], workload, load)?, run(&pairs[1], workload, load)?]);
     }
-    Ok([0, 1, 2].map(|column| median(rounds.iter().map(|round| round[column]))))
+    for (index, server) in ["Quipu", "Valkey"].into_iter().enumerate() {
+        let micros = |seconds: &dyn Fn(&Run) -> f64| {
+            format!("{:.2}", 1e6 * median(rounds.iter().map(|round| seconds(&round[index]))))
+        };
+        let mut cells = vec![load.pipeline.to_string(), server.into(), micros(&|run| run.per_second.recip())];
+        cells.extend([0, 1, 2].map(|process| micros(&|run| run.cpu[process] / f64::from(load.requests))));
+        times.add(workload.name, &cells);
+    }
+    let ratio = |of: fn(&Run) -> f64| median(rounds.iter().map(|[ours, theirs]| of(ours) / of(theirs)));
+    Ok([ratio(|run| run.per_second), ratio(|run| run.cpu[0]), ratio(|run| run.cpu[0] + run.cpu[1])])
 }
 
 fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run, String> {
@@ -153,14 +168,15 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
         benchmark(Load { pipeline: 64, ..load }, line)?;
     }
     server.wait_for_replica()?;
-    let before = [server.cpu_seconds()?, replica.cpu_seconds()?];
+    let before = [server.cpu_seconds()?, replica.cpu_seconds()?, children_cpu_seconds()?];
     let per_second = benchmark(load, workload.command)?;
+    let client = children_cpu_seconds()? - before[2];
     // Work that a server leaves for later counts as well.
     server.wait_for_replica()?;
     sleep(Duration::from_millis(300));
     // The kernel counts in hundredths of a second.
     let own = (server.cpu_seconds()? - before[0]).max(0.01);
-    Ok(Run { per_second, cpu: [own, own + replica.cpu_seconds()? - before[1]] })
+    Ok(Run { per_second, cpu: [own, replica.cpu_seconds()? - before[1], client] })
 }
 
 /// Fails unless the replicas have the data of their servers, and Quipu about as much as Valkey.
