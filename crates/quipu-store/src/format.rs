@@ -37,6 +37,9 @@ pub(crate) const SEVERAL_DATABASES: u8 = 5;
 /// The first format in which the home of a prefix can be removed.
 pub(crate) const REMOVALS: u8 = 6;
 
+/// The first format with elected homes.
+pub const ELECTIONS: u8 = 6;
+
 /// The first format with series.
 pub(crate) const SERIES: u8 = 6;
 

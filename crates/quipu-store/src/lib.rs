@@ -103,7 +103,7 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, is_small};
 pub use execute::{execute, run};
-pub use format::{FORMAT, HOMES, MODES, OLDEST};
+pub use format::{ELECTIONS, FORMAT, HOMES, MODES, OLDEST};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
@@ -117,6 +117,7 @@ pub use protocol::{Output, Recording, Replies, Reply, elements_of, fits, play, s
 pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
+pub use store::chain::{ChainReport, continue_chain};
 pub use store::races::{Race, RaceKind, RaceTally, Races};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
@@ -124,6 +125,7 @@ pub use store::{
     LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, Stale, Store,
     Ttl, Watches,
 };
+pub use types::chain::{Chain, ELECTED, Position, Voter};
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, Stock};

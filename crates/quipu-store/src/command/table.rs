@@ -462,7 +462,7 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
-        .doc("[prefix site|NONE|REMOVE [FORCE]]", "Lists or moves homes"), OnKeys(homes::home)),
+        .doc("[prefix site|NONE|REMOVE [FORCE] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix LOCAL|DECISIONS|STRONG|REMOVE]", "Lists or sets consistency modes"), OnKeys(homes::consistency)),
     (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::buffer::Rope;
 use crate::database::RESERVED;
-use crate::format::{FORMAT, OLDEST};
+use crate::format::{ELECTIONS, FORMAT, OLDEST};
 use crate::types::Change;
 use increments::IncrementReader;
 pub(crate) use increments::{Increment, IncrementWriter, Lookahead};
@@ -83,6 +83,20 @@ impl Frame {
         Self::of(header, bytes)
     }
 
+    /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores ignore
+    /// it, and no site lacks it, so it is never sent. Since format 6.
+    pub fn local(author: ReplicaId, record: &Rope) -> Self {
+        let seen = Vec::new();
+        let header =
+            Header { version: FORMAT, incarnation: author, first: 1, count: 0, increments: 0, time: 0, seen };
+        Self::new(&header, record, &[])
+    }
+
+    /// Returns the record of a [local](Self::local) frame, or `None` for other bytes.
+    pub fn local_record(bytes: &[u8]) -> Option<&[u8]> {
+        header(bytes).ok().filter(|(header, _)| header.count == 0).map(|(_, record)| record)
+    }
+
     pub(crate) const fn of(header: &Header, bytes: Rope) -> Self {
         Self { incarnation: header.incarnation, first: header.first, last: header.last(), bytes }
     }
@@ -115,7 +129,7 @@ impl Frame {
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;
-    let Ok((header, mut rest)) = header(frame) else { return (keys, has_flush) };
+    let Ok((header @ Header { count: 1.., .. }, mut rest)) = header(frame) else { return (keys, has_flush) };
     for _ in header.increments..header.count {
         match postcard::take_from_bytes::<Change<'_>>(rest) {
             Ok((Change::Flush, after)) => (has_flush, rest) = (true, after),
@@ -153,7 +167,8 @@ pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
     // The bound on `first` leaves room for later numbers. Every change takes at least one byte.
     let sound = header.first > 0
         && header.first < 1 << 47
-        && (1..=rest.len() as u64).contains(&header.count)
+        && header.count <= rest.len() as u64
+        && (header.count > 0 || header.first == 1 && header.version >= ELECTIONS)
         && header.increments <= header.count;
     if sound { Ok((header, rest)) } else { Err(FrameError::Malformed { at: bytes.len() - rest.len() }) }
 }
@@ -167,6 +182,10 @@ fn take_header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
 impl<'a> Parsed<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, FrameError> {
         let (header, mut rest) = header(bytes)?;
+        if header.count == 0 {
+            // The record of a local frame is not for stores.
+            rest = &[];
+        }
         let count = usize::try_from(header.count - header.increments).unwrap_or(usize::MAX);
         let mut changes = Vec::with_capacity(count.min(MAX_RESERVED));
         for _ in 0..count {

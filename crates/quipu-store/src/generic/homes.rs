@@ -1,29 +1,40 @@
 //! `QUIPU.HOME`, `QUIPU.CONSISTENCY` and `QUIPU.FENCE`.
 
+use quipu_crdt::NodeName;
+
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, MODES, REMOVALS};
 use crate::mode::{Mode, prefix_of};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
 use crate::store::Store;
+use crate::store::chain::begin_chain;
+use crate::types::chain::ELECTED;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 const NO_MODE: &str =
     "ERR no mode was chosen for this prefix: QUIPU.HOME lists those that have a home of their own";
 const NO_HOME: &str =
     "ERR these keys have no home: name a site with QUIPU.HOME first, or remove their entry NONE there";
+const NO_FORCE: &str = "ERR an election cannot be forced: name a site with FORCE first, then use AUTO";
+const NOT_ELECTED: &str = "ERR these keys have no elected home yet: use AUTO without a site first";
 const NO_LOCK: &str = "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
 
 /// Returns true if this call moves a home with its consent.
 pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
-    args.len() == 2
+    args.len() == 2 || args.len() == 3 && !is(args[2], "force")
 }
 
-/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE]]`: lists or changes homes. `*` is the default prefix.
+/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE] | prefix AUTO [site]]`: lists or changes homes.
+/// `*` is the default prefix.
 pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
         [] => return reply(out, list(store)),
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
+        [prefix, auto, leader] if is(auto, "auto") => {
+            choose_leader(store, key_at(prefix), leader)?;
+            return reply(out, OK);
+        }
         _ => return Err(ErrorReply::MISUSE),
     };
     change_home(store, prefix, site, forced)?;
@@ -42,16 +53,60 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
     if is(site, "remove") && member(store, site).is_err() {
         return remove(store, prefix, forced);
     }
+    if is(site, "auto") && member(store, site).is_err() {
+        return if forced { Err(ErrorReply::new(NO_FORCE)) } else { elect(store, prefix) };
+    }
     let site = if is(site, "none") { "" } else { member(store, site)? };
     if !forced {
         check_new_home(store, site)?;
+    } else if is_elected(store, prefix) {
+        // The chain has lost its majority, for all of its prefixes.
+        let others =
+            store.homes.all().iter().filter(|(other, home)| home.site == ELECTED && *other != prefix);
+        for other in others.map(|(other, _)| other.clone()).collect::<Vec<_>>() {
+            store.set_home(&other, site, true);
+        }
     }
+    name_home(store, prefix, site, forced);
+    Ok(())
+}
+
+fn elect(store: &mut Store, prefix: &[u8]) -> Result {
+    if store.homes.all().get(prefix).is_none_or(|home| home.site != ELECTED) {
+        begin_chain(store)?;
+        name_home(store, prefix, ELECTED, false);
+    }
+    Ok(())
+}
+
+/// Asks the leader to hand over to another voter.
+fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
+    let site = member(store, site)?;
+    let chain =
+        store.homes.chain().filter(|_| is_elected(store, prefix)).ok_or(ErrorReply::new(NOT_ELECTED))?;
+    if !chain.voters.iter().any(|voter| voter.name.as_str() == site) {
+        return Err(
+            format!("ERR {site} is not a voter, so it cannot lead: `quipu home` lists the voters").into()
+        );
+    }
+    if !store.is_present(site) {
+        return Err(format!("ERR {site} is not linked to the leader").into());
+    }
+    store.peers.check_clock(site)?;
+    store.homes.note_successor(NodeName::new(site));
+    Ok(())
+}
+
+fn is_elected(store: &Store, prefix: &[u8]) -> bool {
+    store.homes.home_of(prefix).is_some_and(|(_, home)| home.site == ELECTED)
+}
+
+fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
     store.set_home(prefix, site, forced);
     // Naming the home of a prefix also says which commands run there.
     if !prefix.is_empty() && store.homes.chosen_mode(prefix).is_some() {
         store.set_mode(prefix, None);
     }
-    Ok(())
 }
 
 /// Fails unless a site can become a home without force. An empty name stands for no home.
@@ -112,10 +167,12 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// Returns each prefix with its home, as `QUIPU.HOME` names them.
 fn list(store: &Store) -> Vec<(&[u8], &str)> {
-    let homes = store.homes.all().iter();
-    homes
-        .map(|(prefix, home)| (shown(prefix), if home.site.is_empty() { "NONE" } else { &home.site }))
-        .collect()
+    let name = |site| match site {
+        "" => "NONE",
+        ELECTED => "AUTO",
+        site => site,
+    };
+    store.homes.all().iter().map(|(prefix, home)| (shown(prefix), name(&home.site))).collect()
 }
 
 const fn shown(prefix: &[u8]) -> &[u8] {

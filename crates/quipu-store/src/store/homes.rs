@@ -17,6 +17,7 @@ use crate::database::key_at;
 use crate::format::SERIES;
 use crate::keyspace::Content;
 use crate::mode::Mode;
+use crate::types::chain::{Chain, ELECTED};
 use crate::types::string::value::CLOCK_BITS;
 use crate::types::{Change, Home, ModeChoice};
 
@@ -36,7 +37,7 @@ pub(super) type ByPrefix = BTreeMap<Vec<u8>, Home>;
 
 /// The homes of all keys.
 #[derive(Default)]
-
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct HomeMap {
     /// The homes by prefix.
     by_prefix: ByPrefix,
@@ -53,7 +54,13 @@ pub struct HomeMap {
     has_own: bool,
     /// True if another site is a home.
     has_others: bool,
-
+    /// The latest chain. It is active while a prefix is elected.
+    chain: Option<Chain>,
+    has_elected: bool,
+    /// True after this site has handed keys to the chain, until the host takes it.
+    has_handed_to_chain: bool,
+    /// The site that an operator wants as the leader, until the host takes it.
+    successor: Option<NodeName>,
     /// True while a home decides: the strings that it writes can be locks.
     is_deciding: bool,
 }
@@ -73,6 +80,31 @@ impl HomeMap {
     /// Returns true if this site is a home.
     pub const fn has_own(&self) -> bool {
         self.has_own
+    }
+
+    /// Returns the chain of the elected home, if some keys have that home.
+    #[inline]
+    pub const fn chain(&self) -> Option<&Chain> {
+        if self.has_elected { self.chain.as_ref() } else { None }
+    }
+
+    pub(super) const fn latest_chain(&self) -> Option<&Chain> {
+        self.chain.as_ref()
+    }
+
+    /// Returns true if this site has handed keys to the chain since the last call. No other site may learn of
+    /// that before it is on disk: after a power cut, this site would go on deciding beside the chain.
+    pub const fn take_handed_to_chain(&mut self) -> bool {
+        std::mem::replace(&mut self.has_handed_to_chain, false)
+    }
+
+    /// Returns the site to which an operator has asked the leader to hand over, since the last call.
+    pub const fn take_successor(&mut self) -> Option<NodeName> {
+        self.successor.take()
+    }
+
+    pub(crate) const fn note_successor(&mut self, site: NodeName) {
+        self.successor = Some(site);
     }
 
     /// Returns true if this site has become a home by force, until [`Self::take_forced`].
@@ -151,11 +183,12 @@ impl HomeMap {
             self.note_mode(prefix, *choice, me);
         }
         self.fences.merge(other.fences);
+        self.chain = self.chain.take().max(other.chain);
     }
 
     /// Returns what format 6 has added to the head of a snapshot.
     pub(super) fn head_extension(&self) -> impl Serialize {
-        (&self.removed, &self.fences, &self.choices)
+        (&self.removed, &self.fences, &self.choices, &self.chain)
     }
 
     /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
@@ -164,17 +197,20 @@ impl HomeMap {
         if format < SERIES {
             homes.fences.note_old_epoch(homes.epoch());
         } else {
-            (homes.removed, homes.fences, homes.choices) = postcard::take_from_bytes(rest).ok()?.0;
+            let (extension, rest) = postcard::take_from_bytes(rest).ok()?;
+            (homes.removed, homes.fences, homes.choices) = extension;
+            homes.chain = if rest.is_empty() { None } else { postcard::take_from_bytes(rest).ok()?.0 };
         }
         homes.update(me);
         Some(homes)
     }
 
-    /// Notes a change of homes or modes, or a series, written in `format`. Returns false for any other change.
+    /// Notes a change of homes, modes, series or the chain, written in `format`. Returns false for others.
     fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
             Change::Mode { prefix, choice } => self.note_mode(prefix, *choice, me),
+            Change::Chain(chain) => self.chain = self.chain.take().max(Some(chain.clone())),
             Change::Series { incarnation, from, token } => {
                 self.fences.add(*incarnation, *from, *token);
                 if incarnation.node == me.node && *incarnation != me {
@@ -228,6 +264,7 @@ impl HomeMap {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.by_prefix.values().any(is_other);
         self.has_own = self.by_prefix.values().any(|home| home.site == me.node.as_str());
+        self.has_elected = self.by_prefix.values().any(|home| home.site == ELECTED);
         self.modes = ModeTable::new(&self.choices, &self.by_prefix);
         self.revision += 1;
     }
@@ -288,6 +325,8 @@ impl Store {
         if is_forced {
             self.homes.note_forced(prefix, self.id(), Forced::Here);
         }
+        self.homes.has_handed_to_chain |=
+            self.homes.of_key(prefix).is_some_and(|(_, home)| home.site == ELECTED);
     }
 
     /// Returns the prefix of a home that another site has moved here, if unconfirmed, and that site's clock.
@@ -304,9 +343,9 @@ impl Store {
         self.lag > 0
     }
 
-    /// Returns true if a site is this one, or linked.
+    /// Returns true if a site is this one, the elected home, or linked.
     pub(crate) fn is_present(&self, site: &str) -> bool {
-        site == self.id().node.as_str() || self.peers.linked().contains(site)
+        site == self.id().node.as_str() || site == ELECTED || self.peers.linked().contains(site)
     }
 
     /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
@@ -314,7 +353,7 @@ impl Store {
         self.decide(&Change::Result { incarnation, number, before, reply: Bytes::new(reply) });
     }
 
-    fn decide(&mut self, change: &Change<'_>) {
+    pub(super) fn decide(&mut self, change: &Change<'_>) {
         self.append(change);
         self.note_decision(change, self.format);
     }

@@ -4,6 +4,7 @@
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
+//! - `chain.rs`: the chain of an elected home.
 //!
 //! The parts:
 //!
@@ -20,6 +21,7 @@
 //! `protocol`, `types`.
 
 mod answers;
+pub(crate) mod chain;
 mod events;
 mod eviction;
 mod expiry;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::NodeName;
 
 use crate::protocol::{ErrorReply, Result};
+use crate::types::chain::Voter;
 
 /// The other sites.
 #[derive(Default)]
@@ -12,6 +13,8 @@ pub struct PeerStatus {
     linked: BTreeSet<String>,
     /// The sites that may not become a home because of their clocks.
     wrong_clocks: Vec<NodeName>,
+    /// The sites that could be the first voters of an elected home, the best first.
+    candidates: Vec<Voter>,
 }
 
 impl PeerStatus {
@@ -27,6 +30,15 @@ impl PeerStatus {
     /// Notes the sites that may not become a home because of their clocks.
     pub fn note_wrong_clocks(&mut self, sites: Vec<NodeName>) {
         self.wrong_clocks = sites;
+    }
+
+    /// Notes the sites that could be the first voters of an elected home, the best first.
+    pub fn note_candidates(&mut self, candidates: Vec<Voter>) {
+        self.candidates = candidates;
+    }
+
+    pub(super) fn candidates(&self) -> &[Voter] {
+        &self.candidates
     }
 
     /// Takes over the links of a store that this one replaces.

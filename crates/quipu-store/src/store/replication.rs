@@ -252,6 +252,9 @@ impl Store {
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
+        if header.count == 0 {
+            return Ok(Receipt::Known);
+        }
         if !self.history.has_room_for(&[header.incarnation]) {
             return Err(FrameError::Malformed { at: 0 });
         }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
+use super::chain::Chain;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::RESERVED;
@@ -133,6 +134,8 @@ pub(crate) enum Change<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         fields: Few<(&'a Bytes, &'a Bytes)>,
     },
+    /// Begins the chain of an elected home, or notes its term and its voters. Since format 6.
+    Chain(Chain),
 }
 
 /// The site that decides about the keys with a prefix.
@@ -240,6 +243,7 @@ impl Change<'_> {
                 | Self::FieldExpiry { .. }
                 | Self::WriteFields { .. }
                 | Self::Retain { .. }
+                | Self::Chain(_)
         ) {
             6
         } else if matches!(
@@ -347,6 +351,7 @@ impl Change<'_> {
             | Self::Result { .. }
             | Self::Series { .. }
             | Self::Mode { .. }
+            | Self::Chain(_)
             | Self::Event { .. } => RESERVED,
         }
     }

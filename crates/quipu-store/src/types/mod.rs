@@ -12,6 +12,7 @@
 //! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `mode`, `number`, `ordered`, `varint`.
 //! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `ordered`, `protocol`, `store`.
 
+pub(crate) mod chain;
 pub(crate) mod change;
 pub(crate) mod counter;
 pub(crate) mod hash;

@@ -1,0 +1,82 @@
+//! The store's side of an elected home: the beginning of a chain, and what its applied entries say.
+
+use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
+
+use super::Store;
+use crate::format::ELECTIONS;
+use crate::protocol::Result;
+use crate::types::Change;
+use crate::types::chain::{Chain, ELECTED, Position, Voter};
+
+/// The number of voters with which a chain begins. Its leader adds further ones.
+const FIRST_VOTERS: usize = 3;
+
+/// Makes the site `store` begin a chain, unless one is active. It must be the home of all keys, so that two
+/// sites cannot begin one at the same time.
+pub(crate) fn begin_chain(store: &mut Store) -> Result {
+    store.require(ELECTIONS, "elected homes")?;
+    if store.homes.chain().is_some() {
+        return Ok(());
+    }
+    let me = store.id().node;
+    if store.homes.home_of(b"").is_none_or(|(_, home)| home.site != me.as_str()) {
+        return Err(
+            "ERR the first elected prefix needs the same home as *: move it there with QUIPU.HOME".into()
+        );
+    }
+    let voters: Vec<Voter> = store.peers.candidates().iter().copied().take(FIRST_VOTERS).collect();
+    if voters.iter().filter(|voter| !voter.is_witness).count() < 2 || voters.len() < FIRST_VOTERS {
+        let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
+        let found = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        return Err(format!(
+            "ERR an elected home needs three linked sites that vote, or two and a witness (found: {found})"
+        )
+        .into());
+    }
+    let id = ReplicaId::new(NodeName::new(ELECTED), store.rng.u64(..));
+    let epoch = store.homes.epoch() + 1;
+    store.decide(&Change::Chain(Chain { epoch, id, revision: 0, term: 0, voters }));
+    Ok(())
+}
+
+/// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
+pub fn continue_chain(draft: &mut Store, term: u64, voters: Option<Vec<Voter>>) {
+    let Some(chain) = draft.homes.latest_chain().cloned() else { return };
+    let voters = voters.unwrap_or(chain.voters);
+    draft.decide(&Change::Chain(Chain { revision: chain.revision + 1, term, voters, ..chain }));
+}
+
+/// The latest applied entry of an active chain. Later entries have seen all of this, and have later times.
+pub struct ChainReport {
+    /// The entry's position.
+    pub position: Position,
+    /// The chain's clock at the entry, rounded down.
+    pub time: u64,
+}
+
+impl ChainReport {
+    /// Returns the report of a store's chain, if one is active.
+    pub fn of(store: &Store) -> Option<Self> {
+        let chain = store.homes.chain()?;
+        let (index, time) = store
+            .history
+            .find(chain.id)
+            .map_or((0, 0), |at| (store.history.known(at), store.history.clock(at)));
+        Some(Self { position: Position { term: chain.term, index }, time })
+    }
+
+    /// Returns the changes that the entry has seen, with its own, if a chain is active.
+    pub fn version(store: &Store) -> Option<VersionVector> {
+        let history = &store.history;
+        let mut version = VersionVector::default();
+        if let Some(chain) = history.find(store.homes.chain()?.id) {
+            for (at, id) in (0..).zip(history.ids()) {
+                let number = if at == chain { history.known(at) } else { history.seen_of(chain, at) };
+                if let Ok(number) = number.try_into() {
+                    version.join(&VersionVector::up_to(Dot::new(*id, number)));
+                }
+            }
+        }
+        Some(version)
+    }
+}

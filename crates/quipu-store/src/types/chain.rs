@@ -1,0 +1,57 @@
+//! The chain: the incarnation that writes all decisions of an elected home, whichever site is the leader.
+
+use quipu_crdt::{NodeName, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+/// The site name of the elected home, and of its chain. No real site has it.
+pub const ELECTED: &str = "(elected)";
+
+/// The state of a chain. Each change of it repeats all fields, and the greatest state wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Chain {
+    /// The epoch of the homes in which the chain began. A later chain replaces this one.
+    pub(crate) epoch: u64,
+    /// The incarnation as which every leader writes.
+    pub id: ReplicaId,
+    /// The number of states before this one.
+    pub(crate) revision: u64,
+    /// The term of the latest entry.
+    pub term: u64,
+    /// The sites that elect the leader, and commit its entries.
+    pub voters: Vec<Voter>,
+}
+
+/// A site with a vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Voter {
+    /// The site's name.
+    #[serde(with = "name")]
+    pub name: NodeName,
+    /// The number of its data directory. Another directory may have forgotten votes, so it is another voter.
+    pub directory: u64,
+    /// True if the site has no content, and never leads.
+    pub is_witness: bool,
+}
+
+/// The place of an entry in a chain. The more up-to-date of two logs ends at the greater position.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position {
+    /// The term of the leader that has made the entry.
+    pub term: u64,
+    /// The number of the entry's last change. Indexes grow, but are not consecutive.
+    pub index: u64,
+}
+
+/// The encoding of a site's name, as its text.
+mod name {
+    use quipu_crdt::NodeName;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(name: &NodeName, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(name.as_str())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeName, D::Error> {
+        <&str>::deserialize(deserializer).map(NodeName::new)
+    }
+}
