@@ -98,6 +98,10 @@ macro_rules! lattice {
             fn since(&self, ($($part,)+): &Self::Version) -> Self {
                 Self { $($part: $crate::Versioned::since(&self.$part, $part)),+ }
             }
+
+            fn has_gaps(&self) -> bool {
+                $($crate::Versioned::has_gaps(&self.$part))||+
+            }
         }
 
         impl $crate::Composed for $state {
@@ -121,6 +125,10 @@ macro_rules! tuple {
 
             fn since(&self, version: &Self::Version) -> Self {
                 ($(self.$part.since(&version.$part),)+)
+            }
+
+            fn has_gaps(&self) -> bool {
+                $(self.$part.has_gaps())||+
             }
         }
     };

@@ -171,6 +171,11 @@ impl CausalContext {
         self.rows.is_empty()
     }
 
+    /// True if a change is in the set and an earlier change of the same replica is not.
+    pub fn has_gaps(&self) -> bool {
+        self.ranges().any(|(_, first, _)| first > 1)
+    }
+
     /// The ranges of each replica, first and last number, in the order of the replicas' ids.
     pub fn ranges(&self) -> impl Iterator<Item = (ReplicaId, u64, u64)> + '_ {
         self.rows.iter().flat_map(|row| row.seen.ranges().map(|(first, last)| (row.replica, first, last)))

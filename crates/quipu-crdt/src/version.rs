@@ -64,6 +64,15 @@ pub trait Versioned: Lattice {
     /// Returns all that a peer with this version lacks of this state, including removals. For the peer,
     /// joining the result is the same as joining the whole state.
     fn since(&self, version: &Self::Version) -> Self;
+
+    /// True if this state has received a change but not all that came before it, so that it should ask a peer
+    /// for the changes [`since`](Versioned::since) its version.
+    ///
+    /// False does not prove that nothing is missing. The newest changes leave no gap, and neither does a
+    /// removal, which has no number. Types whose version is their state never have gaps.
+    fn has_gaps(&self) -> bool {
+        false
+    }
 }
 
 /// The number of changes in a block.
@@ -208,6 +217,10 @@ impl<S: DotStore> Versioned for Causal<S> {
     fn since(&self, version: &Version) -> Self {
         Self::since(self, version)
     }
+
+    fn has_gaps(&self) -> bool {
+        self.context.has_gaps()
+    }
 }
 
 impl Versioned for Text {
@@ -219,6 +232,10 @@ impl Versioned for Text {
 
     fn since(&self, version: &VersionVector) -> Self {
         Self::since(self, version)
+    }
+
+    fn has_gaps(&self) -> bool {
+        Self::has_gaps(self)
     }
 }
 

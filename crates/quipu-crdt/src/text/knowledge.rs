@@ -163,6 +163,14 @@ impl Sequence {
         version
     }
 
+    /// True if a change waits for other characters, or if a replica's known characters are not a prefix.
+    pub(super) fn has_gaps(&self) -> bool {
+        !self.pending.is_empty() || {
+            let version = self.version();
+            self.replicas.in_order().any(|(_, replica)| version.of(replica.id) + 1 < u64::from(replica.next))
+        }
+    }
+
     /// All spans, replica by replica, in the order of their numbers.
     pub(super) fn by_id(&self) -> impl Iterator<Item = &Span> {
         self.replicas.in_order().flat_map(move |(number, replica)| {

@@ -18,6 +18,7 @@ mod anchor;
 mod change;
 mod dispute;
 mod edit;
+mod history;
 mod integrate;
 mod knowledge;
 mod leaves;
@@ -45,6 +46,7 @@ use core::ops::Range;
 #[cfg(feature = "serde")]
 pub use crate::earlier::anchor_without_before;
 pub use anchor::{Anchor, Bias};
+pub use history::{Direction, History, Reverted, Selection, Texts};
 pub use offset::{Edit, Offset, TextError, Unit};
 
 use crate::{Lattice, ReplicaId, VersionVector};
@@ -102,8 +104,8 @@ use whole::Whole;
 /// edit. With the feature `wire`, `Text::save` and `Text::load` are faster and take more space on disk.
 ///
 /// # Limits
-/// A replica can insert 2^32 - 2 characters, and 2^28 bytes at a time. Rich text, undo and moving text are
-/// left out.
+/// A replica can insert 2^32 - 2 characters, and 2^28 bytes at a time. Rich text and moving text are left
+/// out. [`History`] provides undo.
 #[derive(Clone)]
 pub struct Text {
     known: Known,
@@ -196,6 +198,12 @@ impl Text {
     /// beyond the version, and all deletions.
     pub fn since(&self, version: &VersionVector) -> Self {
         Self::of_parts(self.read().since(version))
+    }
+
+    /// True if this text has received a change but not all characters that came before it. A peer's
+    /// [`Text::since`] fills the gaps.
+    pub fn has_gaps(&self) -> bool {
+        self.read().has_gaps()
     }
 
     /// The number of runs that were passed so far to find the places of others, for tests of how costs grow.

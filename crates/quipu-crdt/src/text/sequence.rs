@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::change::{Id, byte_of_char};
+use super::change::{Id, Part, Run, byte_of_char};
 use super::offset::{Edit, Offset, TextError, Unit};
 use super::pending::Pending;
 use super::replicas::Replicas;
@@ -272,8 +272,19 @@ impl Sequence {
         }
         let tree = tree.finish();
         replicas.note_leaves(&tree);
-        let (pending, is_odd) = (core::mem::take(&mut self.pending), self.is_odd);
-        *self = Self { pending, is_odd, ..Self::with(tree, replicas) };
+        let (waiting, is_odd) = (core::mem::take(&mut self.pending), self.is_odd);
+        *self = Self { is_odd, ..Self::with(tree, replicas) };
+        // A delta consists mostly of runs that wait for the receiver's text.
+        waiting.deleted().for_each(|range| self.pending.keep_deleted(range));
+        for mut rest in waiting.runs().map(Run::part) {
+            while rest.chars > 0 {
+                let (deleted, until) = waiting.deleted_at(rest.id, rest.end());
+                let (part, tail) = rest.split(until - rest.id.seq);
+                let run = Part { text: part.text.filter(|_| !deleted), ..part }.to_run();
+                self.take_unknown(&run, &mut Log::default());
+                rest = tail;
+            }
+        }
     }
 
     /// Returns whether a character is here or waiting, and the number up to which this answer holds, at most

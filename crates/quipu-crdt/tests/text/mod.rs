@@ -1,5 +1,6 @@
 //! Replicated text: its order, its encoded forms, and recorded sessions.
 
+mod history;
 mod knowledge;
 mod order;
 mod recorded;

@@ -1,0 +1,268 @@
+//! One step of a history: the ids that it inserted and the text that it deleted.
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::num::NonZeroU64;
+
+use super::{Direction, Selection};
+use crate::text::change::{Id, IdRange, Part, Ranges, Run};
+use crate::text::knowledge::Parts;
+use crate::text::sequence::{Gap, Log, Sequence};
+use crate::text::span::{Measure, Span};
+use crate::text::{Edit, Known, Text, TextError, Unit};
+use crate::{Dot, ReplicaId};
+
+#[derive(Clone, Debug)]
+pub(super) struct UndoStep {
+    /// The characters that the step inserted, ascending. All belong to the history's replica.
+    inserted: Vec<IdRange>,
+    /// The characters that the step deleted, with their text, except those that it inserted itself.
+    deleted: Vec<Run>,
+    /// The selection before the original edit.
+    selection: Option<Selection>,
+}
+
+/// The outcome of reverting a step.
+pub(super) struct Reversal {
+    pub(super) delta: Text,
+    pub(super) edits: Vec<Edit>,
+    /// The step that reverts this reversal.
+    pub(super) inverse: UndoStep,
+    pub(super) renames: Renames,
+}
+
+/// Deleted characters, ascending, each range with the id of its first restored character.
+pub(super) struct Renames(Vec<(IdRange, Id)>);
+
+impl UndoStep {
+    pub(super) const fn new(selection: Option<Selection>) -> Self {
+        Self { inserted: Vec::new(), deleted: Vec::new(), selection }
+    }
+
+    /// Adds an edit that was just made, so that `text` still has the content of what it deleted.
+    pub(super) fn record(&mut self, replica: ReplicaId, text: &Text, delta: &Text) {
+        let sequence = text.read();
+        match &delta.known {
+            Known::Little(change) => {
+                change.insert().into_iter().for_each(|run| self.add_inserted(replica, run.part()));
+                change.deleted().iter().for_each(|range| self.add_deleted(&sequence, *range));
+            }
+            Known::Much(changes) => {
+                changes.parts().for_each(|part| self.add_inserted(replica, part));
+                changes.deleted().for_each(|range| self.add_deleted(&sequence, range));
+            }
+        }
+    }
+
+    /// Merges the step above this one on its stack into this one.
+    pub(super) fn absorb(&mut self, above: Self) {
+        above.deleted.iter().for_each(|run| self.keep(run.part()));
+        self.inserted.extend(above.inserted);
+        self.normalize();
+    }
+
+    /// Replaces the ids of characters that were restored by their new ids.
+    pub(super) fn follow(&mut self, renames: &Renames) {
+        self.inserted = self.inserted.iter().flat_map(|range| renames.of_range(*range)).collect();
+        self.normalize();
+        if let Some(Selection { anchor, head }) = &mut self.selection {
+            for dot in [&mut anchor.character, &mut anchor.before, &mut head.character, &mut head.before] {
+                *dot = dot.map(|dot| renames.of_dot(dot).unwrap_or(dot));
+            }
+        }
+    }
+
+    /// True if reverting the step would change the visible text.
+    pub(super) fn is_visible(&self, replica: ReplicaId, text: &Text) -> bool {
+        let alive: u64 = self.alive(&text.read()).iter().map(|run| u64::from(run.chars)).sum();
+        let deleted: u64 = self.deleted.iter().map(|run| u64::from(run.chars)).sum();
+        if alive != deleted || alive == 0 {
+            return alive != deleted;
+        }
+        let mut trial = text.clone();
+        self.revert(replica, &mut trial, Unit::Chars).is_err() || trial.to_string() != text.to_string()
+    }
+
+    /// Deletes what the step inserted, and restores what it deleted.
+    pub(super) fn revert(
+        &self,
+        replica: ReplicaId,
+        text: &mut Text,
+        unit: Unit,
+    ) -> Result<Reversal, TextError> {
+        let sequence = text.sequence();
+        let (runs, renames) = restore(sequence, &self.deleted, replica)?;
+        let alive = self.alive(sequence);
+        let deleted: Vec<IdRange> = alive.iter().map(|run| ids(run.part())).collect();
+
+        let mut log = Log { unit: Some(unit), edits: Vec::new() };
+        for range in &deleted {
+            sequence.take_deleted(*range, &mut log);
+        }
+        for run in &runs {
+            sequence.take_run(run, &mut log);
+        }
+
+        let inserted = runs.iter().map(|run| ids(run.part())).collect();
+        let mut inverse = Self { inserted, deleted: alive, selection: self.selection };
+        inverse.follow(&renames);
+        Ok(Reversal { delta: Text::of_parts(Parts { runs, deleted }), edits: log.edits, inverse, renames })
+    }
+
+    fn add_inserted(&mut self, replica: ReplicaId, part: Part<'_>) {
+        let range = ids(part);
+        match self.inserted.last_mut() {
+            _ if range.replica != replica => {}
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => {
+                self.inserted.push(range);
+                self.normalize();
+            }
+        }
+    }
+
+    fn add_deleted(&mut self, sequence: &Sequence, range: IdRange) {
+        spans(sequence, range).for_each(|(part, _)| self.keep(part));
+    }
+
+    /// Stores deleted characters, except those that this step inserted.
+    fn keep(&mut self, mut part: Part<'_>) {
+        while part.chars > 0 && part.text.is_some() {
+            let (inserted, count) = lookup(&self.inserted, |range| *range, ids(part));
+            let (head, rest) = part.split(count);
+            if inserted.is_none() {
+                self.deleted.push(head.to_run());
+            }
+            part = rest;
+        }
+    }
+
+    fn normalize(&mut self) {
+        self.inserted = Ranges::of(core::mem::take(&mut self.inserted)).as_slice().to_vec();
+    }
+
+    /// The inserted characters that are still visible.
+    fn alive(&self, sequence: &Sequence) -> Vec<Run> {
+        let parts = self.inserted.iter().flat_map(|range| spans(sequence, *range));
+        let is_visible = |gap: &Gap| !sequence.tree.span(gap.leaf, gap.index).deleted;
+        parts.filter(|(_, end)| is_visible(end)).map(|(part, _)| part.to_run()).collect()
+    }
+}
+
+impl Reversal {
+    /// The anchor and the head of the selection in the changed text.
+    pub(super) fn selection(&self, direction: Direction, text: &Text, unit: Unit) -> (usize, usize) {
+        let recorded = self.inverse.selection.filter(|_| direction == Direction::Undo);
+        let resolve = |ends: Selection| text.resolve(ends.anchor, unit).zip(text.resolve(ends.head, unit));
+        recorded.and_then(resolve).unwrap_or_else(|| {
+            let caret = self.edits.iter().fold(0, |caret: usize, edit| match edit {
+                Edit::Insert { at, text } => caret.max(*at) + Measure::of(text).in_unit(unit),
+                Edit::Delete { at, len } => caret.saturating_sub(*len).max(*at),
+            });
+            (caret, caret)
+        })
+    }
+}
+
+impl Renames {
+    /// The current ids of these characters.
+    fn of_range(&self, mut rest: IdRange) -> impl Iterator<Item = IdRange> {
+        core::iter::from_fn(move || {
+            let (found, count) = (rest.start < rest.end).then(|| lookup(&self.0, |(old, _)| *old, rest))?;
+            let kept = Id { replica: rest.replica, seq: rest.start };
+            let Id { replica, seq } = found.map_or(kept, |(old, new)| new.plus(rest.start - old.start));
+            rest.start += count;
+            Some(IdRange { replica, start: seq, end: seq + count })
+        })
+    }
+
+    fn of_dot(&self, dot: Dot) -> Option<Dot> {
+        let start = u32::try_from(dot.counter.get()).ok()?;
+        let new =
+            self.of_range(IdRange { replica: dot.replica, start, end: start.checked_add(1)? }).next()?;
+        Some(Dot::new(new.replica, NonZeroU64::new(new.start.into())?))
+    }
+}
+
+/// Builds the runs that insert deleted text again, with the mapping from its old ids to the new ones.
+///
+/// Each run goes right after its deleted characters. A visible offset would not do: it cannot tell on which side
+/// of other deleted text the run belongs, and a later undo may restore that text. Adjacent characters form one
+/// run, so that two replicas that restore the same word do not interleave its letters.
+fn restore(
+    sequence: &Sequence,
+    deleted: &[Run],
+    replica: ReplicaId,
+) -> Result<(Vec<Run>, Renames), TextError> {
+    let mut pieces = Vec::new();
+    for run in deleted {
+        let mut rest = run.part();
+        for (part, _) in spans(sequence, ids(rest)) {
+            let piece;
+            (piece, rest) = rest.split(part.chars);
+            pieces.push(piece.to_run());
+        }
+    }
+    Run::sort(&mut pieces);
+    let right_of = |piece: &Run| {
+        spans(sequence, ids(piece.part()))
+            .last()
+            .and_then(|(_, end)| sequence.replicas.global(sequence.after(end)))
+    };
+    let index_of = |id: Id| pieces.binary_search_by_key(&id, |piece| piece.id).ok();
+    let mut is_first = alloc::vec![true; pieces.len()];
+    pieces.iter().filter_map(|piece| index_of(right_of(piece)?)).for_each(|next| is_first[next] = false);
+
+    let seq = sequence.replicas.find(replica).map_or(1, |number| sequence.replicas.get(number).next);
+    let mut next = Id { replica, seq };
+    let mut renames: Vec<_> = pieces.iter().map(|piece| (ids(piece.part()), piece.id)).collect();
+    let mut runs = Vec::new();
+    let content = |index: usize| pieces[index].part().text.unwrap_or_default();
+    for first in (0..pieces.len()).filter(|index| is_first[*index]) {
+        let (mut id, mut text, mut current) = (next, String::new(), Some(first));
+        while let Some(index) = current {
+            let piece = &pieces[index];
+            renames[index].1 = next;
+            next.seq = next.seq.checked_add(piece.chars).ok_or(TextError::Exhausted { replica })?;
+            text.push_str(content(index));
+            let right = right_of(piece);
+            current = right.and_then(index_of);
+            if current.is_none_or(|index| text.len() + content(index).len() > Span::MOST_BYTES) {
+                let left = Some(piece.id.plus(piece.chars - 1));
+                runs.push(Part { id, left, right, chars: next.seq - id.seq, text: Some(&text) }.to_run());
+                (id, text) = (next, String::new());
+            }
+        }
+    }
+    Ok((runs, Renames(renames)))
+}
+
+/// The characters of a range, span by span, each part with the gap after it. Ends at a character that has no
+/// place in this text.
+fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'_>, Gap)> {
+    core::iter::from_fn(move || {
+        let id = (rest.start < rest.end).then_some(Id { replica: rest.replica, seq: rest.start })?;
+        let gap = sequence.place_of(sequence.replicas.locate(id)?.0)?;
+        let span = sequence.tree.span(gap.leaf, gap.index);
+        let (part, _) = sequence.part(span, gap.offset).split(rest.end - rest.start);
+        rest.start = part.end();
+        Some((part, Gap { offset: gap.offset + part.chars, ..gap }))
+    })
+}
+
+/// Finds the entry that contains the first character of `range`, among entries with ascending ranges. Also
+/// returns for how many characters of `range` this answer holds.
+fn lookup<T>(entries: &[T], ids: impl Fn(&T) -> IdRange, range: IdRange) -> (Option<&T>, u32) {
+    let at =
+        entries.partition_point(|entry| (ids(entry).replica, ids(entry).end) <= (range.replica, range.start));
+    let (found, until) = match entries.get(at).filter(|entry| ids(entry).replica == range.replica) {
+        Some(entry) if ids(entry).start <= range.start => (Some(entry), ids(entry).end),
+        Some(entry) => (None, ids(entry).start),
+        None => (None, range.end),
+    };
+    (found, until.min(range.end) - range.start)
+}
+
+fn ids(part: Part<'_>) -> IdRange {
+    IdRange { replica: part.id.replica, start: part.id.seq, end: part.end() }
+}
