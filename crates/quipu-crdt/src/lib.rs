@@ -42,7 +42,7 @@
 //! | values by key | [`OrMap`] |
 //! | a shopping cart | [`Cart`] |
 //! | a JSON-like document | [`Document`] |
-//! | a text that several people edit | [`Text`] |
+//! | a text that several people edit | [`Text`], with a [`text::History`] for undo |
 //! | several of these in one message | [`lattice!`] |
 //!
 //! # Sending changes
@@ -69,6 +69,7 @@
 //! # Features
 //! - `serde`: `Serialize` and `Deserialize` for all types.
 //! - `wire`: [`wire`], states as compact bytes. It includes `serde`.
+//! - `dynamic`: `dynamic::AnyState`, a state whose type is known only at run time. It includes `wire`.
 //!
 //! *Source* of the deltas: Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018.
 //!
@@ -85,9 +86,9 @@
 //!   `or_map.rs`, `cart.rs`, `document.rs`: types made of other types.
 //! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
 //!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
-//!   `pending.rs` holds early changes.
+//!   `pending.rs` holds early changes, `history.rs` is undo and redo.
 //! - `forms/`: the readable and the binary form. `wire.rs`: states as bytes with version and type. `earlier.rs`: forms
-//!   that only earlier releases write.
+//!   that only earlier releases write. `dynamic/`: decoding by kind, and values as JSON.
 //! - `tests/laws` checks each type against its specification, its test vectors and, in `tests/oracle`, the definitions
 //!   proved in Coq. `tests/cases.rs` has tests of single types, such as `tests/traps.rs` against mistakes of other
 //!   libraries. `tests/growth` counts the documented costs.
@@ -108,6 +109,8 @@ mod dot;
 mod dot_fun;
 mod dot_runs;
 mod dw_flag;
+#[cfg(feature = "dynamic")]
+pub mod dynamic;
 #[cfg(feature = "serde")]
 mod earlier;
 mod ew_flag;

@@ -32,6 +32,8 @@
 //! invariant, so each decoded state is one that some replica could have. It cannot find all errors: a counter
 //! with a flipped bit is still a counter. Add a checksum where states are stored or sent.
 
+mod named;
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::Hash;
@@ -46,6 +48,7 @@ use crate::{
     GSet, HyperLogLog, LwwRegister, MvRegister, OrMap, OrSet, PnCounter, ResettableCounter, RwSet, Text,
     Unit, Version, VersionVector, WindowedCounter,
 };
+pub use named::Named;
 
 /// The version that [`encode`] writes and [`decode`] reads.
 pub const VERSION: u8 = 1;
@@ -99,6 +102,8 @@ pub enum Kind {
     Parts = 17,
     /// The end of the kinds that [`Kind::Parts`] began.
     End = 18,
+    /// [`Named`]
+    Named = 19,
 }
 
 /// A type that can be encoded as bytes.
@@ -373,6 +378,6 @@ impl<U: Unit> Encoded for AmountCounter<U> {
     }
 }
 
-fn bytes_of(parameters: &impl Serialize) -> Vec<u8> {
+pub(crate) fn bytes_of(parameters: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(parameters).expect("numbers and text are always written")
 }

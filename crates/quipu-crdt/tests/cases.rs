@@ -5,6 +5,7 @@
 mod bounded_counter;
 mod compact;
 mod composites;
+mod dynamic;
 mod edges;
 mod envelope;
 mod maxima;

@@ -1,0 +1,151 @@
+//! The operations of a state behind a trait object.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::any::Any;
+
+use crate::wire::DecodeError;
+use crate::{Json, Lattice, Versioned};
+
+/// The identity of a type. States can be joined if their classes are equal.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Class<'a> {
+    pub(super) name: &'static str,
+    pub(super) unit: Option<&'a Currency>,
+}
+
+/// The code and the number of decimals of a sum's unit.
+pub(super) type Currency = (String, u8);
+
+/// A state of one type. Methods with two states require equal classes, and otherwise treat `other` as empty.
+pub(super) trait Erased: Any + Send + Sync {
+    fn class(&self) -> Class<'_>;
+    fn boxed(&self) -> Box<dyn Erased>;
+    fn empty(&self) -> Box<dyn Erased>;
+    fn equals(&self, other: &dyn Erased) -> bool;
+    fn is_bottom(&self) -> bool;
+    fn has_gaps(&self) -> bool;
+    /// Returns whether `other` had news.
+    fn join(&mut self, other: &dyn Erased) -> bool;
+    fn difference(&self, other: &dyn Erased) -> Box<dyn Erased>;
+    fn encode(&self) -> Vec<u8>;
+    fn version(&self) -> Vec<u8>;
+    fn since(&self, version: &[u8]) -> Result<Box<dyn Erased>, DecodeError>;
+    fn value(&self, now_ms: u64) -> Json;
+    fn drop_deleted_text(&mut self);
+}
+
+/// The parts of a class that its lattice does not provide.
+pub(super) trait Codec: Clone + Send + Sync + 'static {
+    type State: Versioned + Send + Sync;
+
+    fn class(&self) -> Class<'_>;
+    fn encode(&self, state: &Self::State) -> Vec<u8>;
+    fn encode_version(&self, version: &<Self::State as Versioned>::Version) -> Vec<u8>;
+    fn decode_version(&self, bytes: &[u8]) -> Result<<Self::State as Versioned>::Version, DecodeError>;
+    fn value(&self, state: &Self::State, now_ms: u64) -> Json;
+}
+
+/// A state with its codec.
+pub(super) struct Typed<C: Codec> {
+    codec: C,
+    state: C::State,
+}
+
+impl<C: Codec> Typed<C> {
+    pub(super) fn erased(codec: C, state: C::State) -> Box<dyn Erased> {
+        Box::new(Self { codec, state })
+    }
+
+    fn with(&self, state: C::State) -> Box<dyn Erased> {
+        Self::erased(self.codec.clone(), state)
+    }
+
+    fn state_of<'a>(&self, other: &'a dyn Erased) -> Option<&'a C::State> {
+        let typed = (other as &dyn Any).downcast_ref::<Self>()?;
+        (other.class() == self.codec.class()).then_some(&typed.state)
+    }
+}
+
+impl<C: Codec> Erased for Typed<C> {
+    fn class(&self) -> Class<'_> {
+        self.codec.class()
+    }
+
+    fn boxed(&self) -> Box<dyn Erased> {
+        self.with(self.state.clone())
+    }
+
+    fn empty(&self) -> Box<dyn Erased> {
+        self.with(C::State::default())
+    }
+
+    fn equals(&self, other: &dyn Erased) -> bool {
+        self.state_of(other) == Some(&self.state)
+    }
+
+    fn is_bottom(&self) -> bool {
+        self.state.is_bottom()
+    }
+
+    fn has_gaps(&self) -> bool {
+        self.state.has_gaps()
+    }
+
+    fn join(&mut self, other: &dyn Erased) -> bool {
+        let news = self.state_of(other).filter(|other| !self.state.includes(other));
+        news.map(|other| self.state.join(other)).is_some()
+    }
+
+    fn difference(&self, other: &dyn Erased) -> Box<dyn Erased> {
+        self.state_of(other).map_or_else(|| self.boxed(), |known| self.with(self.state.difference(known)))
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        self.codec.encode(&self.state)
+    }
+
+    fn version(&self) -> Vec<u8> {
+        self.codec.encode_version(&self.state.version())
+    }
+
+    fn since(&self, version: &[u8]) -> Result<Box<dyn Erased>, DecodeError> {
+        Ok(self.with(self.state.since(&self.codec.decode_version(version)?)))
+    }
+
+    fn value(&self, now_ms: u64) -> Json {
+        self.codec.value(&self.state, now_ms)
+    }
+
+    fn drop_deleted_text(&mut self) {
+        if let Some(text) = (&mut self.state as &mut dyn Any).downcast_mut::<crate::Text>() {
+            *text = text.without_deleted_text();
+        }
+    }
+}
+
+impl Class<'_> {
+    /// The class in words, for error messages.
+    pub(super) fn label(self) -> String {
+        match self.unit {
+            Some((code, decimals)) => format!("{} in {code:?} with {decimals} decimals", self.name),
+            None => self.name.into(),
+        }
+    }
+}
+
+impl Clone for Box<dyn Erased> {
+    fn clone(&self) -> Self {
+        self.boxed()
+    }
+}
+
+impl PartialEq for dyn Erased {
+    fn eq(&self, other: &Self) -> bool {
+        self.equals(other)
+    }
+}
+
+impl Eq for dyn Erased {}

@@ -1,0 +1,196 @@
+//! States of any type, named parts, and gaps.
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use quipu_crdt::dynamic::{AnyError, AnyState};
+use quipu_crdt::text::Offset;
+use quipu_crdt::wire::{self, DecodeError, Encoded, Named};
+use quipu_crdt::{Cart, Causal, Document, Float, GCounter, Json, Lattice, OrSet, Text, Versioned, path};
+use serde_json::{Value, json};
+
+use crate::replica;
+
+fn any(state: &impl Encoded) -> AnyState {
+    AnyState::decode(&wire::encode(state)).unwrap()
+}
+
+fn named<const N: usize>(parts: [(&str, &AnyState); N]) -> AnyState {
+    let parts: Named = parts.into_iter().map(|(name, part)| (name.to_owned(), part.encode())).collect();
+    AnyState::decode(&parts.encode()).unwrap()
+}
+
+fn typed(who: &str, content: &str) -> AnyState {
+    any(&Text::default().insert(replica(who), Offset::Chars(0), content).unwrap())
+}
+
+fn counted(who: &str) -> AnyState {
+    any(&GCounter::default().increment(replica(who), 1).unwrap())
+}
+
+fn value(state: &AnyState) -> Value {
+    serde_json::from_str(&state.to_json(0)).unwrap()
+}
+
+/// The states of the test vectors, by file. Those of two files have other parameters than the npm classes.
+fn recorded() -> Vec<Vec<Vec<u8>>> {
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/vectors")).unwrap();
+    let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
+    paths.retain(|path| !path.ends_with("hyper-log-log.json") && !path.ends_with("windowed-counter.json"));
+    paths.sort();
+    let bytes = |step: &Value| {
+        let hex = step["state"]["bytes"].as_str().unwrap();
+        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+    };
+    let states = |path| {
+        let file: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        file["steps"].as_array().unwrap().iter().map(bytes).collect()
+    };
+    paths.into_iter().map(states).collect()
+}
+
+#[test]
+fn every_recorded_state_is_decoded_joined_and_synchronized() {
+    let files = recorded();
+    assert_eq!(files.len(), 17);
+    for states in files {
+        let mut all = AnyState::decode(&states[0]).unwrap().empty();
+        for bytes in states {
+            let state = AnyState::decode(&bytes).unwrap();
+            assert_eq!(state.encode(), bytes);
+            let (news, since) = (all.news(&state).unwrap(), state.since(&all.version()).unwrap());
+            let (mut by_news, mut by_version) = (all.clone(), all.clone());
+            assert_eq!(all.join(&state).unwrap(), news.is_some());
+            by_news.merge(&news.unwrap_or_else(|| all.empty()));
+            by_version.merge(&since);
+            assert_eq!([&by_news, &by_version], [&all, &all]);
+            value(&all);
+        }
+    }
+}
+
+#[test]
+fn damaged_bytes_are_an_error_or_a_state() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for states in recorded() {
+        let state = AnyState::decode(states.last().unwrap()).unwrap();
+        let bytes = named([("a", &state), ("b", &counted("bob"))]).encode();
+        assert!((0..bytes.len()).all(|length| AnyState::decode(&bytes[..length]).is_err()));
+        for _ in 0..500 {
+            let mut damaged = bytes.clone();
+            damaged[random.usize(..bytes.len())] ^= 1 << random.u8(..8);
+            if let Ok(mut state) = AnyState::decode(&damaged) {
+                value(&state);
+                state.drop_deleted_text();
+                assert_eq!(AnyState::decode(&state.encode()), Ok(state));
+            }
+        }
+    }
+}
+
+#[test]
+fn named_parts_have_fixed_bytes_and_ascending_names() {
+    let mut parts = Named::default();
+    parts.insert("b", &GCounter::default());
+    parts.insert("a", &GCounter::default());
+    assert_eq!(parts.encode(), [1, 19, 2, 1, b'a', 3, 1, 2, 0, 1, b'b', 3, 1, 2, 0]);
+    assert!(AnyState::decode(&parts.encode()).unwrap().is_bottom());
+    let repeated = [1, 19, 2, 1, b'a', 3, 1, 2, 0, 1, b'a', 3, 1, 2, 0];
+    assert_eq!(Named::decode(&repeated), Err(DecodeError::Malformed { at: 9 }));
+    assert_eq!(Named::decode(&[1, 19, 0, 0]), Err(DecodeError::Trailing { bytes: 1 }));
+    assert_eq!(AnyState::decode(&[1, 19, 1, 1, b'a', 3, 1, 19, 0]), Err(AnyError::Unsupported { kind: 19 }));
+}
+
+#[test]
+fn a_peer_gets_the_parts_that_it_lacks() {
+    let (title, likes) = (typed("alice", "Tea"), counted("bob"));
+    let (mut peer, note) = (named([("title", &title)]), named([("title", &title), ("likes", &likes)]));
+    assert_eq!(note.since(&peer.version()).unwrap(), named([("likes", &likes)]));
+    assert_eq!(peer.news(&note).unwrap(), Some(named([("likes", &likes)])));
+    assert_eq!([peer.join(&note), peer.join(&note)], [Ok(true), Ok(false)]);
+    assert_eq!(peer.to_json(0), r#"{"likes":1,"title":"Tea"}"#);
+}
+
+#[test]
+fn a_part_of_another_type_refuses_the_whole_join() {
+    let mut note = named([("title", &typed("alice", "Tea"))]);
+    let before = note.clone();
+    let error = note.join(&named([("likes", &counted("bob")), ("title", &counted("bob"))])).unwrap_err();
+    assert_eq!(error.to_string(), r#"expected Text in the part "title", found GCounter"#);
+    assert_eq!(note.join(&counted("bob")).unwrap_err().to_string(), "expected Parts, found GCounter");
+    assert_eq!(note, before);
+}
+
+#[test]
+fn merging_states_of_different_types_obeys_the_laws() {
+    let sum = |code: u8| AnyState::decode(&[1, 22, 1, code, 2, 0]).unwrap();
+    let mut states = vec![typed("alice", "a"), typed("bob", "b"), counted("alice"), counted("bob")];
+    states.extend(states.clone().iter().map(|part| named([("x", part)])));
+    states.extend([named([("y", &counted("bob"))]), sum(b'E'), sum(b'Y')]);
+    let merged = |a: &AnyState, b: &AnyState| {
+        let mut result = a.clone();
+        assert_eq!(result.merge(b), result != *a);
+        result
+    };
+    for (a, b) in states.iter().flat_map(|a| states.iter().map(move |b| (a, b))) {
+        assert_eq!(merged(a, b), merged(b, a));
+        assert!(states.iter().all(|c| merged(&merged(a, b), c) == merged(a, &merged(b, c))));
+    }
+}
+
+#[test]
+fn values_are_json() {
+    let (alice, odd) = (replica("alice"), "\"\\\n\r\t\0\u{1f}\u{7f}é🧶");
+    assert_eq!(value(&typed("alice", odd)), json!(odd));
+
+    let mut document = Causal::<Document>::default();
+    let items = [Json::Null, true.into(), Json::Counter(-5), Float::new(1e300).unwrap().into()];
+    document.set(alice, &path![odd], Json::from_iter(items)).unwrap();
+    assert_eq!(value(&any(&document)), json!({ odd: [null, true, -5, 1e300] }));
+
+    let mut cart = Causal::<Cart<String>>::default();
+    cart.add(alice, "tea".into(), 2).unwrap();
+    cart.checkout(alice).unwrap();
+    cart.add(alice, "milk".into(), 1).unwrap();
+    let line = |product, quantity| json!([{ "product": product, "quantity": quantity, "notes": [] }]);
+    let id = cart.orders().next().unwrap().0.to_string();
+    let orders = json!([{ "id": id, "lines": line("tea", 2), "overlaps": [] }]);
+    assert_eq!(value(&any(&cart)), json!({ "lines": line("milk", 1), "orders": orders }));
+}
+
+#[test]
+fn deleted_text_is_dropped_from_deltas_too() {
+    let (alice, mut text) = (replica("alice"), Text::default());
+    text.insert(alice, Offset::Chars(0), "code: ").unwrap();
+    let mut peer = any(&text);
+    text.insert(alice, Offset::Chars(6), "is 4711 ok").unwrap();
+    text.delete(alice, Offset::Chars(9)..Offset::Chars(14)).unwrap();
+    let mut delta = any(&text).since(&peer.version()).unwrap();
+    delta.drop_deleted_text();
+    peer.join(&delta).unwrap();
+    let received: Text = wire::decode(&peer.encode()).unwrap();
+    assert_eq!(received, text);
+    assert!(serde_json::to_string(&text).unwrap().contains("4711"));
+    assert!(!serde_json::to_string(&received).unwrap().contains("4711"));
+
+    let keystroke = any(&text.insert(alice, Offset::Chars(1), "x").unwrap());
+    let mut dropped = keystroke.clone();
+    dropped.drop_deleted_text();
+    assert_eq!(dropped.encode(), keystroke.encode());
+}
+
+#[test]
+fn a_missed_change_leaves_a_gap_until_it_arrives() {
+    let (alice, mut source) = (replica("alice"), <(Text, Causal<OrSet<u8>>)>::default());
+    let mut typed = |at| (source.0.insert(alice, Offset::Chars(at), "x").unwrap(), Causal::default());
+    // The third character needs only the first, so it is visible while the second is missing.
+    let (front, back) = ([0, 1, 0].map(&mut typed), typed(3));
+    let added = [1, 2, 3].map(|element| (Text::default(), source.1.add(alice, element).unwrap()));
+    for [first, second, third] in [&front, &added] {
+        let early = first.clone().joined(third);
+        assert_eq!(
+            [first.has_gaps(), early.has_gaps(), early.joined(second).has_gaps()],
+            [false, true, false]
+        );
+    }
+    assert!(any(&back.0).has_gaps());
+}
