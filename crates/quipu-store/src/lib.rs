@@ -62,6 +62,7 @@
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `notifications.rs`: the keyspace events of commands.
 //! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
+//! - `draft/`: the second store in which an elected home decides.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
 //! `store/tests.rs` checks random executions of three sites against a specification of counters.
@@ -73,6 +74,7 @@ mod collections;
 mod command;
 mod database;
 mod digest;
+pub mod draft;
 mod execute;
 mod format;
 mod frame;

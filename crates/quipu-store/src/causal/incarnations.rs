@@ -224,6 +224,15 @@ impl History {
         self.known[usize::from(incarnation)]
     }
 
+    /// Returns the number of the latest known change of an incarnation, or 0.
+    pub(crate) fn known_of(&self, id: ReplicaId) -> u64 {
+        self.find(id).map_or(0, |incarnation| self.known(incarnation))
+    }
+
+    pub(crate) fn raise_known(&mut self, incarnation: Incarnation, number: u64) {
+        self.set_known(incarnation, self.known(incarnation).max(number));
+    }
+
     pub(crate) fn set_known(&mut self, incarnation: Incarnation, number: u64) {
         self.known[usize::from(incarnation)] = number;
     }
@@ -287,6 +296,12 @@ impl History {
         self.seen_by(incarnation).get(usize::from(other)).copied().unwrap_or(0)
     }
 
+    /// Returns true if the latest frame of an incarnation has a change, or has seen it.
+    pub(crate) fn has_seen(&self, by: ReplicaId, dot: Dot) -> bool {
+        let has_seen = |by| by == dot.incarnation() || dot.number() <= self.seen_of(by, dot.incarnation());
+        self.find(by).is_some_and(has_seen)
+    }
+
     /// Returns each other incarnation's latest change, if `by` had not seen it in its latest frame.
     pub(crate) fn newer_than_seen_by(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
         let row = self.seen_by(by);
@@ -313,8 +328,9 @@ impl History {
 
     /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were
     /// forgotten less than a month ago, because they can return. Changes are left out if a clock has not
-    /// reached their time: its site could still set an expiry that hides a part of them.
-    pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], now: u64) {
+    /// reached their time: its site could still set an expiry that hides a part of them. The site
+    /// `ended` never returns.
+    pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], ended: Option<NodeName>, now: u64) {
         let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
         if is_recent && self.settled.members == Some(others.len()) {
             return;
@@ -327,7 +343,7 @@ impl History {
                 sites.entry(id.node).or_default().push(incarnation);
             }
         }
-        sites.remove(&self.id(me).node);
+        sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
         let of_all = |of: &dyn Fn(Incarnation) -> u64| {
             let latest = sites.values().map(|starts| starts.iter().copied().map(of).max().unwrap_or(0));
             latest.min().unwrap_or(u64::MAX)
@@ -382,6 +398,35 @@ impl History {
             }
         }
         version
+    }
+}
+
+/// The history of a draft. It began as a clone of that of its source, and is ahead only in the changes of `me`.
+impl History {
+    /// Takes over the source's new incarnations, and the times of its new changes.
+    pub(crate) fn follow_times(&mut self, source: &Self, me: Incarnation) {
+        for id in &source.ids[self.ids.len()..] {
+            self.index_of(*id);
+        }
+        for (incarnation, (ours, theirs)) in (0..).zip(self.known.iter().zip(&source.known)) {
+            if incarnation != me && ours != theirs {
+                self.times.follow_row(incarnation, &source.times);
+            }
+        }
+    }
+
+    /// Takes over the source's known and settled changes. Call [`Self::follow_times`] first. What other
+    /// incarnations had seen is left out, because a draft folds no sums, and gets that with each frame.
+    pub(crate) fn follow(&mut self, source: &Self, me: Incarnation) {
+        for at in (0..source.ids.len()).filter(|at| *at != usize::from(me)) {
+            self.known[at] = source.known[at];
+        }
+        if source.settled.is_alone {
+            // The source's latest computation did not know of the chain.
+            self.settled = Settled::default();
+        } else if self.settled.number != source.settled.number {
+            self.settled.clone_from(&source.settled);
+        }
     }
 }
 

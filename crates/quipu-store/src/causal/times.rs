@@ -60,6 +60,27 @@ impl Times {
         self.latest = self.latest.max(other.latest);
     }
 
+    /// Takes over the newer times of an incarnation from the lists of which these are an earlier copy.
+    pub(crate) fn follow_row(&mut self, incarnation: Incarnation, source: &Self) {
+        let at = usize::from(incarnation);
+        let last = self.rows.get(at).and_then(|row| row.last()).map_or(0, |(first, _)| *first);
+        let theirs = source.rows.get(at).map_or(&[][..], Vec::as_slice);
+        match theirs.partition_point(|(first, _)| *first < last) {
+            // The source may have forgotten intervals after our last one.
+            0 | 1 => self.copy_row(incarnation, source, incarnation),
+            from => {
+                self.rows[at].pop();
+                self.rows[at].extend(&theirs[from..]);
+                self.latest = self.latest.max(source.latest);
+            }
+        }
+    }
+
+    /// Forgets the times that other lists have forgotten.
+    pub(crate) fn forget_as(&mut self, source: &Self) {
+        self.forget(source.forgotten + 1);
+    }
+
     /// Returns the start of the interval of a change, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
         let Some(row) = self.rows.get(usize::from(dot.incarnation())) else { return 0 };

@@ -64,15 +64,18 @@ impl CommandSpec {
             Handler::InDatabase(handle) => handle(store, database, rest, out),
             Handler::Nothing => Err(ErrorReply::MISUSE),
         };
-        if store.keys.notes_uses()
-            && !self.has(flag::NO_TOUCH)
-            && (!store.keys.is_no_touch() || self.has(flag::TOUCH))
-        {
+        if self.counts_as_use(&store.keys) {
             self.note_uses(&mut store.keys, args);
         }
         if let Err(error) = result {
             self.write_error(&error, args, out);
         }
+    }
+
+    /// Returns true if the command changes the idle times or frequencies of its keys.
+    #[inline]
+    pub(crate) fn counts_as_use(&self, keys: &Keyspace) -> bool {
+        keys.notes_uses() && !self.has(flag::NO_TOUCH) && (!keys.is_no_touch() || self.has(flag::TOUCH))
     }
 
     /// Notes that the command has used its keys.

@@ -15,7 +15,7 @@ fn database_number(text: &[u8]) -> Result<usize> {
 }
 
 /// Returns the stored name that the key with another stored name has in the database with a number.
-pub(super) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
+pub(crate) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
     let database = store.database(database_number(number)?).map_err(ErrorReply::new)?;
     Ok(database.name_of(key_at(name)).into_owned())
 }
@@ -40,19 +40,25 @@ pub(crate) fn flushdb(store: &mut Store, database: Database, mode: Args<'_>, out
 
 /// Removes the keys of one database, or of all. This is one change if no other keys must stay.
 fn flush(store: &mut Store, database: Option<Database>, mode: Args<'_>, out: &mut dyn Output) -> Result {
-    if mode.len() > 1 || !mode.iter().all(|mode| is(mode, "async") || is(mode, "sync")) {
-        return Err(ErrorReply::SYNTAX);
-    }
+    check_flush(mode)?;
     let is_all = database.is_none_or(|database| store.len() == store.len_of(database));
     if !(is_all && store.flush()) {
-        clear_all(store, database.map(Database::place));
+        for key in flushed_keys(store, database.map(Database::place)) {
+            store.clear(&key);
+        }
     }
     store.tracking.note_all();
     reply(out, OK)
 }
 
-/// Removes the keys at one place, or at all, one after the other.
-fn clear_all(store: &mut Store, place: Option<u8>) {
+/// Checks the arguments of `FLUSHDB` and `FLUSHALL`.
+pub(crate) fn check_flush(mode: Args<'_>) -> Result {
+    let is_valid = mode.len() <= 1 && mode.iter().all(|mode| is(mode, "async") || is(mode, "sync"));
+    if is_valid { Ok(()) } else { Err(ErrorReply::SYNTAX) }
+}
+
+/// Returns the stored names that a flush of one place, or of all, must remove one after the other.
+pub(crate) fn flushed_keys(store: &Store, place: Option<u8>) -> Vec<Vec<u8>> {
     let cells = place.map_or(store.keys.table().cells(), |place| store.keys.cells_at(place));
     let keys = cells.from(0).filter_map(|cell| store.keys.at(cell)).filter(|(name, content)| {
         // A value that this site lacks would appear later.
@@ -64,10 +70,7 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
         let is_there = has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
         is_there && *name != RESERVED
     });
-    let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();
-    for key in &keys {
-        store.clear(key);
-    }
+    keys.map(|(name, _)| name.to_vec()).collect()
 }
 
 /// `MOVE key database`.

@@ -74,13 +74,23 @@ pub fn scan_keys<'a>(
     database: Database,
     args: &[&[u8]],
 ) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
+    scan_keys_in(store, &|_| store, database, args)
+}
+
+/// Pages through the names of a store like [`scan_keys`]. `store_of` returns the store with a key's content.
+pub(crate) fn scan_keys_in<'a>(
+    store: &'a Store,
+    store_of: &dyn Fn(&[u8]) -> &'a Store,
+    database: Database,
+    args: &[&[u8]],
+) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
     let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
-    let is_visible = |name: &[u8], _: &_| database.key_of(name).is_some() && store.has(name);
+    let is_visible = |name: &[u8], _: &_| database.key_of(name).is_some() && store_of(name).has(name);
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
     let (next, mut found) = scan.page(store.keys.table(), store.keys.cells_at(database.place()), is_visible);
     if let Some(wanted) = scan.kind {
-        let kind_of = |name| store.get(name).and_then(Content::kind);
+        let kind_of = |name| store_of(name).get(name).and_then(Content::kind);
         found.retain(|(name, _)| kind_of(name).is_some_and(|kind| is(wanted, kind.name())));
     }
     let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
@@ -123,11 +133,7 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         _ => return Err(ErrorReply::SYNTAX),
     };
     let Some(content) = store.get(key) else { return reply(out, Null) };
-    let size = match content.visible_part() {
-        Some(part) => part.memory(&store.history, samples),
-        None => content.text(&store.history).map_or(0, |text| text.len()),
-    };
-    reply(out, ENTRY + key.len() + size)
+    reply(out, ENTRY + key.len() + content.memory(&store.history, samples))
 }
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.

@@ -173,19 +173,35 @@ fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));
     }
-    let star = pattern.iter().position(|byte| *byte == b'*')?;
-    let after = &pattern[star + 1..];
-    let arrow = after.windows(2).position(|bytes| bytes == b"->").filter(|at| at + 2 < after.len());
-    let field = arrow.map(|at| &after[at + 2..]);
-    let key = [&pattern[..star], element, &after[..arrow.unwrap_or(after.len())]].concat();
-    if key.starts_with(RESERVED) {
-        return None;
-    }
+    let (key, field) = named_by(pattern, element)?;
     let key = database.name_of(&key);
     match field {
         None => store.string(&key).ok()?,
         Some(field) => store.field(&key, field).ok()??.to_bytes(),
     }
+}
+
+/// Returns the key that a pattern names for an element, and the field if it names one.
+pub(crate) fn named_by<'a>(pattern: &'a [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'a [u8]>)> {
+    let star = pattern.iter().position(|byte| *byte == b'*')?;
+    let after = &pattern[star + 1..];
+    let arrow = after.windows(2).position(|bytes| bytes == b"->").filter(|at| at + 2 < after.len());
+    let field = arrow.map(|at| &after[at + 2..]);
+    let key = [&pattern[..star], element, &after[..arrow.unwrap_or(after.len())]].concat();
+    (!key.starts_with(RESERVED)).then_some((key, field))
+}
+
+/// Returns the patterns of a call that name keys, and the elements for which it may look these up.
+pub(crate) fn lookups<'a>(
+    store: &Store,
+    database: Database,
+    args: Args<'a>,
+) -> (Vec<&'a [u8]>, Vec<Vec<u8>>) {
+    let Ok(sort) = Sort::parse(database, &args[1..], true) else { return Default::default() };
+    let patterns: Vec<_> = sort.by.into_iter().chain(sort.gets).filter(|text| text.contains(&b'*')).collect();
+    let content = store.get(&database.name_of(args[0])).filter(|_| !patterns.is_empty());
+    let elements = content.and_then(|content| elements(content, |len| 0..len).ok()).unwrap_or_default();
+    (patterns, elements.into_iter().map(<[u8]>::to_vec).collect())
 }
 
 /// Returns the position of the key after the last `STORE`.

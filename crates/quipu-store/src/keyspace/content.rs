@@ -410,6 +410,14 @@ impl<'a> Content<'a> {
         Some(PartsSnapshot { parts: vec![part], ..PartsSnapshot::default() })
     }
 
+    /// Returns the estimated size of what readers see, in bytes, from at most `samples` entries.
+    pub(crate) fn memory(self, history: &History, samples: usize) -> usize {
+        match self.visible_part() {
+            Some(part) => part.memory(history, samples),
+            None => self.text(history).map_or(0, |text| text.len()),
+        }
+    }
+
     /// Returns the representation that Redis would choose with its default settings.
     pub(crate) fn encoding(self, history: &History) -> &'static str {
         if let Some(part) = self.visible_part() {

@@ -31,6 +31,11 @@ impl FieldIndex {
         self.ahead.first().filter(|(time, _)| *time <= now).map(|(_, cell)| *cell)
     }
 
+    /// Returns all keys with a field that has expired by a time and is not hidden yet.
+    pub(super) fn all_due(&self, now: u64) -> impl Iterator<Item = u32> {
+        self.ahead.range(..=(now, u32::MAX)).map(|(_, cell)| *cell)
+    }
+
     /// Returns true if some visible field has an expiry.
     pub(crate) fn has_any(&self) -> bool {
         !self.ahead.is_empty()

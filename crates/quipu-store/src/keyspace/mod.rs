@@ -558,6 +558,24 @@ impl Keyspace {
         self.change(cell, &mut |object| change.take().map_or((), |change| change(object)));
     }
 
+    /// Forgets the content of a key without a change, and frees it later if it is large.
+    pub(crate) fn discard(&mut self, key: &[u8]) {
+        let Some(cell) = self.find(key) else { return };
+        let mut lazy_free = self.take_lazy_free();
+        self.change(cell, &mut |object| std::mem::take(object).parts.remove_large(&mut lazy_free));
+        self.lazy_free = lazy_free;
+    }
+
+    /// Returns all keys that are visible now and not at another time, or the reverse, and maybe some others.
+    pub(crate) fn depending_on_time(&self, time: u64) -> Vec<Vec<u8>> {
+        let mut names = self.expired(time.min(self.now), time.max(self.now));
+        let hiding =
+            self.fields.hiding().iter().filter(|_| time < self.now).filter_map(|cell| self.at(*cell));
+        let due = self.fields.all_due(time).filter_map(|cell| self.at(cell));
+        names.extend(hiding.filter(|(_, hash)| !hash.is_alive()).chain(due).map(|(name, _)| name.to_vec()));
+        names
+    }
+
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
     fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
         let due = self.expiries.range((since.saturating_add(1), 0)..=(until, u32::MAX));

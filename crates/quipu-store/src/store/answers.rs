@@ -28,6 +28,11 @@ impl Answers {
         std::mem::take(&mut self.new)
     }
 
+    /// Returns a copy for another incarnation, which has no new results.
+    pub(super) fn without_new(&self) -> Self {
+        Self { answered: self.answered.clone(), new: Vec::new() }
+    }
+
     /// Notes a result. Returns false for any other change.
     pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId) -> bool {
         let Change::Result { incarnation, number, before, reply } = change else { return false };

@@ -66,6 +66,8 @@ pub struct KeyEvents {
     filter: EventFilter,
     /// The filters that other members have declared.
     others: Vec<(NodeName, EventFilter)>,
+    /// In a draft, the classes that its leader publishes.
+    leader_classes: String,
     /// True if some site has a filter.
     is_on: bool,
     /// The site that has forwarded the running command.
@@ -123,6 +125,14 @@ impl KeyEvents {
         self.update();
     }
 
+    /// Makes a draft write the events that its leader publishes. The draft publishes none itself.
+    pub(super) fn follow_leader(&mut self, leader: &Self) {
+        if self.leader_classes != leader.filter.classes {
+            self.leader_classes.clone_from(&leader.filter.classes);
+            self.update();
+        }
+    }
+
     /// Keeps the filter and the events of a store that this one replaces.
     pub(super) fn take_place_of(&mut self, old: &mut Self) {
         self.raised = old.take();
@@ -149,6 +159,7 @@ impl KeyEvents {
         let is_for_replicas = self.filter.has_remote_writes && self.includes(origin.class);
         origin.class != EXPIRED
             && (is_for_replicas
+                || self.leader_classes.contains(origin.class)
                 || self.others.iter().any(|(site, filter)| filter.takes_remote(*site, origin)))
     }
 
@@ -158,6 +169,7 @@ impl KeyEvents {
     }
 
     const fn update(&mut self) {
-        self.is_on = !self.filter.classes.is_empty() || !self.others.is_empty();
+        self.is_on =
+            !self.filter.classes.is_empty() || !self.others.is_empty() || !self.leader_classes.is_empty();
     }
 }

@@ -79,6 +79,14 @@ impl Fences {
         self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
     }
 
+    /// Prepares the series for a new leader of a chain. It has all entries, so it continues their series.
+    /// `is_forced` is true if the chain may have taken keys from a home whose series it does not know.
+    pub(super) fn continue_chain(&mut self, chain: ReplicaId, is_forced: bool) {
+        self.is_restored = false;
+        self.doubt =
+            if self.series.contains_key(&chain) && !is_forced { Doubt::Moved } else { Doubt::LostSeries };
+    }
+
     pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
         let series = self.series.entry(incarnation).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {

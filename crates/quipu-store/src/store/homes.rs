@@ -24,6 +24,9 @@ use crate::types::{Change, Home, ModeChoice};
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";
 
+/// The time for which entries may still follow the one that has ended a chain by consent, in milliseconds.
+const LAST_ENTRIES_WITHIN: u64 = 60_000;
+
 /// The site at which an operator has forced a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Forced {
@@ -36,7 +39,7 @@ pub enum Forced {
 pub(super) type ByPrefix = BTreeMap<Vec<u8>, Home>;
 
 /// The homes of all keys.
-#[derive(Default)]
+#[derive(Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct HomeMap {
     /// The homes by prefix.
@@ -57,6 +60,10 @@ pub struct HomeMap {
     /// The latest chain. It is active while a prefix is elected.
     chain: Option<Chain>,
     has_elected: bool,
+    /// The chain's clock at its latest entry.
+    chain_time: u64,
+    /// The latest chain that has given up its last prefix with an entry of its own.
+    retired: Option<ReplicaId>,
     /// True after this site has handed keys to the chain, until the host takes it.
     has_handed_to_chain: bool,
     /// The site that an operator wants as the leader, until the host takes it.
@@ -90,6 +97,47 @@ impl HomeMap {
 
     pub(super) const fn latest_chain(&self) -> Option<&Chain> {
         self.chain.as_ref()
+    }
+
+    /// Returns the time before which the clock of a chain must not go back.
+    pub(super) fn chain_time(&self, chain: ReplicaId) -> u64 {
+        let is_latest = self.chain.as_ref().is_some_and(|latest| latest.id == chain);
+        let elected = self.by_prefix.values().filter(|home| home.site == ELECTED);
+        match self.chain_time {
+            time @ 1.. if is_latest => time,
+            // A chain without entries continues the clock of the home that has begun it.
+            _ => elected.map(|home| home.time).max().unwrap_or(0),
+        }
+    }
+
+    /// Notes the time of an applied frame.
+    pub(super) fn note_time(&mut self, author: ReplicaId, time: u64) {
+        if self.chain.as_ref().is_some_and(|chain| chain.id == author) {
+            self.chain_time = time;
+        }
+    }
+
+    /// Returns the chain that counts as a member, because further entries are expected. One that was ended by
+    /// force is like a forgotten site instead: it may have gone on beyond a partition.
+    pub(super) fn awaited_chain(&self, now: u64) -> Option<ReplicaId> {
+        let chain = self.chain.as_ref()?.id;
+        let is_closing = self.retired == Some(chain) && now < self.chain_time + LAST_ENTRIES_WITHIN;
+        (self.has_elected || is_closing).then_some(chain)
+    }
+
+    /// Returns the site name of the chain, if that has ended by consent and no further entry is expected.
+    pub(super) fn ended_chain(&self, now: u64) -> Option<NodeName> {
+        let chain = self.chain.as_ref()?.id;
+        (self.retired == Some(chain) && self.awaited_chain(now).is_none()).then_some(chain.node)
+    }
+
+    /// Makes these the homes of a draft that writes as `chain`: a copy of those of its source.
+    pub(super) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
+        let Self { revision, successor, .. } = *self;
+        *self = Self { revision, successor, forced: None, has_handed_to_chain: false, ..source.clone() };
+        let is_forced = self.by_prefix.values().any(|home| home.site == ELECTED && home.from.is_empty());
+        self.fences.continue_chain(chain, is_forced);
+        self.update(chain);
     }
 
     /// Returns true if this site has handed keys to the chain since the last call. No other site may learn of
@@ -183,12 +231,16 @@ impl HomeMap {
             self.note_mode(prefix, *choice, me);
         }
         self.fences.merge(other.fences);
-        self.chain = self.chain.take().max(other.chain);
+        if let Some(chain) = &other.chain {
+            self.note_chain(chain);
+            self.note_time(chain.id, self.chain_time.max(other.chain_time));
+        }
+        self.retired = other.retired.filter(|_| self.chain == other.chain).or(self.retired);
     }
 
     /// Returns what format 6 has added to the head of a snapshot.
     pub(super) fn head_extension(&self) -> impl Serialize {
-        (&self.removed, &self.fences, &self.choices, &self.chain)
+        (&self.removed, &self.fences, &self.choices, &self.chain, self.chain_time, self.retired)
     }
 
     /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
@@ -199,7 +251,9 @@ impl HomeMap {
         } else {
             let (extension, rest) = postcard::take_from_bytes(rest).ok()?;
             (homes.removed, homes.fences, homes.choices) = extension;
-            homes.chain = if rest.is_empty() { None } else { postcard::take_from_bytes(rest).ok()?.0 };
+            if !rest.is_empty() {
+                (homes.chain, homes.chain_time, homes.retired) = postcard::take_from_bytes(rest).ok()?.0;
+            }
         }
         homes.update(me);
         Some(homes)
@@ -210,7 +264,7 @@ impl HomeMap {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
             Change::Mode { prefix, choice } => self.note_mode(prefix, *choice, me),
-            Change::Chain(chain) => self.chain = self.chain.take().max(Some(chain.clone())),
+            Change::Chain(chain) => self.note_chain(chain),
             Change::Series { incarnation, from, token } => {
                 self.fences.add(*incarnation, *from, *token);
                 if incarnation.node == me.node && *incarnation != me {
@@ -240,8 +294,20 @@ impl HomeMap {
         old.remove(prefix);
         new.insert(prefix.to_vec(), home.clone());
         self.update(me);
+        if home.from == ELECTED && !self.has_elected {
+            self.retired = self.chain.as_ref().map(|chain| chain.id);
+        }
         if home.from.is_empty() {
             self.note_forced(prefix, me, Forced::Elsewhere);
+        }
+    }
+
+    fn note_chain(&mut self, chain: &Chain) {
+        if self.chain.as_ref() < Some(chain) {
+            let previous = self.chain.replace(chain.clone());
+            if previous.is_none_or(|previous| previous.id != chain.id) {
+                self.chain_time = 0;
+            }
         }
     }
 
@@ -343,9 +409,10 @@ impl Store {
         self.lag > 0
     }
 
-    /// Returns true if a site is this one, the elected home, or linked.
+    /// Returns true if a site is this one, the elected home, its leader, or linked.
     pub(crate) fn is_present(&self, site: &str) -> bool {
-        site == self.id().node.as_str() || site == ELECTED || self.peers.linked().contains(site)
+        let is_leader = self.draft.leader().is_some_and(|leader| site == leader.as_str());
+        site == self.id().node.as_str() || site == ELECTED || is_leader || self.peers.linked().contains(site)
     }
 
     /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
@@ -361,7 +428,11 @@ impl Store {
     /// Notes a change of homes, a series or a result, written in `format`. Returns false for others.
     pub(super) fn note_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
-        self.homes.note(change, format, me) || self.answers.note(change, me)
+        let is_decision = self.homes.note(change, format, me) || self.answers.note(change, me);
+        if is_decision {
+            self.feed.note_metadata();
+        }
+        is_decision
     }
 
     /// Returns the rank of a key's next write: above 0 if its home decides. It then has a fencing token.

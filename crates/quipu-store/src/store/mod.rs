@@ -4,7 +4,7 @@
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
-//! - `chain.rs`: the chain of an elected home.
+//! - `chain.rs`: the chain of an elected home. `draft/`: the copy in which its leader decides.
 //!
 //! The parts:
 //!
@@ -17,11 +17,12 @@
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
-//! Imports: `buffer`, `causal`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`, `ordered`,
-//! `protocol`, `types`.
+//! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`,
+//! `ordered`, `protocol`, `types`.
 
 mod answers;
 pub(crate) mod chain;
+pub(crate) mod draft;
 mod events;
 mod eviction;
 mod expiry;
@@ -57,6 +58,7 @@ use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
+use draft::{Draft, Feed};
 pub(crate) use events::EXPIRED;
 pub use events::{EventFilter, KeyEvent, KeyEvents};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};
@@ -128,6 +130,8 @@ pub struct Store {
     pub replay: Replay,
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
+    pub(crate) draft: Draft,
+    feed: Feed,
     databases: Databases,
     sweep: ExpirySweep,
     field_sweeps: FieldSweeps,
@@ -200,6 +204,8 @@ impl Store {
             replay: Replay::default(),
             history: History::new(me),
             rng: fastrand::Rng::with_seed(seed),
+            draft: Draft::default(),
+            feed: Feed::new(seed),
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
             field_sweeps: FieldSweeps::default(),
@@ -404,9 +410,11 @@ impl Store {
         self.flushes
     }
 
-    /// Says which other members there are. What all of them had seen needs less memory.
+    /// Says which other members there are. An elected home counts as one. What all of them had seen needs less memory.
     pub fn settle(&mut self, others: &[NodeName]) {
-        self.history.settle(self.me, others, self.now);
+        let (chain, ended) = (self.homes.awaited_chain(self.now), self.homes.ended_chain(self.now));
+        let others: Vec<NodeName> = others.iter().copied().chain(chain.map(|chain| chain.node)).collect();
+        self.history.settle(self.me, &others, ended, self.now);
     }
 
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
@@ -421,8 +429,14 @@ impl Store {
     /// forgotten, it must have said itself what it has seen.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
-        let others_may_return = history.others_may_return(self.me, others, self.now);
-        let is_known = |dot: Dot| dot.number() <= known_by_all.of(history.id(dot.incarnation()));
+        let (chain, ended) = (self.homes.awaited_chain(self.now), self.homes.ended_chain(self.now));
+        let members: Vec<_> =
+            others.iter().copied().chain(chain.map(|chain| chain.node)).chain(ended).collect();
+        let others_may_return = history.others_may_return(self.me, &members, self.now);
+        let is_known = |dot: Dot| {
+            dot.number() <= known_by_all.of(history.id(dot.incarnation()))
+                && chain.is_none_or(|chain| history.has_seen(chain, dot))
+        };
         let is_over = |dot: Dot| {
             history.time(dot).saturating_add(self.id_time) <= self.now
                 && (!others_may_return && is_known(dot) || history.settled().has(dot))

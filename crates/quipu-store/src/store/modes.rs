@@ -11,6 +11,7 @@ use crate::types::{Home, ModeChoice};
 pub(super) type ModeChoices = BTreeMap<Vec<u8>, ModeChoice>;
 
 /// The modes that result from the operators' choices and from the homes.
+#[derive(Clone)]
 pub(super) struct ModeTable {
     /// The mode of keys that have none of the prefixes.
     default: Mode,

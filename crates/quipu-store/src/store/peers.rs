@@ -8,7 +8,7 @@ use crate::protocol::{ErrorReply, Result};
 use crate::types::chain::Voter;
 
 /// The other sites.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct PeerStatus {
     linked: BTreeSet<String>,
     /// The sites that may not become a home because of their clocks.

@@ -59,7 +59,8 @@ impl Store {
         if change.key() == RESERVED {
             self.read_reserved();
         }
-        if self.outbox.is_full() {
+        // A draft commits each task as a whole.
+        if self.outbox.is_full() && !self.draft.is_on() {
             self.seal();
         }
     }
@@ -146,12 +147,16 @@ impl Store {
         let incarnation = self.id();
         let header =
             Header { version: self.format, incarnation, first, count, increments, time: self.now, seen };
-        self.recent.add_own(self.outbox.seal(&header));
+        let frame = self.outbox.seal(&header);
+        self.recent.add_own(frame);
+        self.feed.note_frame(frame, self.me, &self.history);
+        self.draft.note_frame(frame, self.me, &self.history);
     }
 
     /// Must be called before a key changes.
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {
+        self.feed.note_change(key);
         if let Some(save) = &mut self.save {
             save.before_change(key, &self.keys, &self.history);
         }
@@ -172,6 +177,7 @@ impl Store {
 
     /// Reads the libraries, the event filters and the places of the databases again from the reserved key.
     pub(super) fn read_reserved(&mut self) {
+        self.feed.note_metadata();
         self.scripts.forget_libraries();
         self.read_event_filters();
         let places = self.reserved_field(Databases::FIELD);
@@ -226,10 +232,14 @@ impl Store {
     }
 
     /// Passes another site's event on to the host, if this site needs it. Returns false for other changes.
+    /// The leader needs all events of the chain, as a fixed home raises those of all its tasks.
     #[inline]
-    fn receive_event(&mut self, change: &Change<'_>) -> bool {
+    fn receive_event(&mut self, change: &Change<'_>, author: Incarnation) -> bool {
         let Change::Event { key, class, name, client } = *change else { return false };
-        if self.events.takes_remote(self.id().node, self.origin(class, client.map(NodeName::new), key)) {
+        let is_leader = self.feed.is_for(self.history.id(author));
+        if is_leader && self.events.includes(class)
+            || self.events.takes_remote(self.id().node, self.origin(class, client.map(NodeName::new), key))
+        {
             self.events.push(name.to_owned().into(), self.database_of(key));
         }
         true
@@ -284,13 +294,16 @@ impl Store {
             let is_late = header.time.saturating_add(TIMES) < self.now;
             if is_late && parsed.changes.iter().any(Change::is_of_expiries) {
                 self.history.backdate_seen(incarnation, header.time);
+                self.feed.interrupt();
             }
         }
-        let frame = Frame::of(header, frame.into());
+        let (frame, time) = (Frame::of(header, frame.into()), header.time);
         let seen = self.history.seen_by(incarnation).to_vec();
         find_races(self, &parsed, &seen);
         self.apply(parsed, incarnation, &seen, false);
         self.history.set_known(incarnation, frame.last);
+        self.homes.note_time(frame.incarnation, time);
+        self.feed.note_frame(&frame, incarnation, &self.history);
         self.recent.add(frame);
         Ok(Receipt::Applied)
     }
@@ -301,7 +314,7 @@ impl Store {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
             let incarnation = self.history.index_of(id);
-            self.history.set_known(incarnation, self.history.known(incarnation).max(number));
+            self.history.raise_known(incarnation, number);
         }
         self.receive(frame)
     }
@@ -341,10 +354,20 @@ impl Store {
     }
 
     /// Applies one change of a frame in a format. `is_again` is as in [`Self::apply`].
-    fn apply_change(&mut self, change: &Change<'_>, author: &Author<'_>, format: u8, is_again: bool) {
+    pub(super) fn apply_change(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        format: u8,
+        is_again: bool,
+    ) {
         let key = change.key();
         let is_reserved = key == RESERVED;
-        if is_reserved && (is_again || self.note_decision(change, format) || self.receive_event(change)) {
+        if is_reserved
+            && (is_again
+                || self.note_decision(change, format)
+                || self.receive_event(change, author.dot.incarnation()))
+        {
             return;
         }
         if change.is_flush() {
@@ -378,7 +401,8 @@ impl Store {
 impl Store {
     /// Removes everything with one change. Returns false if this is not possible.
     pub(crate) fn flush(&mut self) -> bool {
-        if !self.recent.may_flush() || self.format < Change::Flush.format() {
+        // Other sites may no longer remember what a draft lacked by the time that its frame commits.
+        if !self.recent.may_flush() || self.draft.is_on() || self.format < Change::Flush.format() {
             return false;
         }
         let passed = self.passed_expiries();
@@ -483,9 +507,10 @@ impl Store {
         self.note_flush();
     }
 
-    /// Notes that all keys are new: unfinished snapshots begin again, and a replay's notes are void.
+    /// Notes that all keys are new: unfinished snapshots and a draft begin again, and a replay's notes are void.
     pub(super) fn note_flush(&mut self) {
         self.flushes += 1;
+        self.feed.interrupt();
         self.replay.forget_all();
     }
 }

@@ -103,6 +103,20 @@ impl Watches {
         self.counts.is_empty()
     }
 
+    /// Returns true if clients watch or await a key.
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        self.counts.contains_key(key)
+    }
+
+    /// Returns the keys that clients watch or await.
+    pub(super) fn names(&self) -> Vec<Vec<u8>> {
+        self.counts.keys().cloned().collect()
+    }
+
+    pub(super) const fn is_swapped(&self) -> bool {
+        self.is_swapped
+    }
+
     pub(super) fn note(&mut self, key: &[u8]) {
         self.reserved += u64::from(key == RESERVED);
         if let Some((changes, _)) = self.counts.get_mut(key) {

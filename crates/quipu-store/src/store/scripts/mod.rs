@@ -121,6 +121,12 @@ impl Scripts {
         self.libraries.get_or_init(|| Libraries::read(fields()))
     }
 
+    /// Exchanges everything that belongs to the site with another store. Libraries belong to the content.
+    pub(super) fn swap_shared(&mut self, other: &mut Self) {
+        std::mem::swap(self, other);
+        std::mem::swap(&mut self.libraries, &mut other.libraries);
+    }
+
     pub(super) fn forget_libraries(&mut self) {
         self.libraries.take();
     }

@@ -9,9 +9,14 @@ use crate::types::counter::commands::once::count_once;
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
 
+const NOT_ELECTED: &str = "ERR QUIPU.STOCK cannot run at an elected home, because units belong to one site: call it outside of scripts and transactions";
+
 /// `QUIPU.STOCK`: sells or shows a stock. With too few units `TAKE` replies null, and the host asks peers.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else { return Err(ErrorReply::MISUSE) };
+    if store.draft.is_on() {
+        return Err(ErrorReply::new(NOT_ELECTED));
+    }
     let stock = stock_at(store, key)?;
     match args {
         [action, _] if is(action, "show") => {

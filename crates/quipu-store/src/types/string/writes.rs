@@ -83,7 +83,9 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
 /// Writes bytes at an offset, and returns the new length. Zeros fill a gap, and the expiry stays.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) -> usize {
     store.refresh(key);
-    if store.format() >= PATCHES && from > GAP && base_of(store, key).is_none() {
+    // Other sites may lack the base of a patch, and could not ask a draft for the value.
+    let may_patch = store.format() >= PATCHES && !store.draft.is_on();
+    if may_patch && from > GAP && base_of(store, key).is_none() {
         // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
         let before = store.string(key).ok().flatten().filter(|before| before.len() < from - GAP);
         if let Some(before) = before.map(Cow::into_owned) {
@@ -93,7 +95,7 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
     let before = store.string(key).ok().flatten().unwrap_or_default();
     let end = before.len();
     let length = end.max(from + bytes.len());
-    if store.format() < PATCHES || length - bytes.len() < SAVED || base_of(store, key).is_none() {
+    if !may_patch || length - bytes.len() < SAVED || base_of(store, key).is_none() {
         let mut whole = before.into_owned();
         whole.resize(length, 0);
         whole[from..from + bytes.len()].copy_from_slice(bytes);

@@ -1,0 +1,128 @@
+//! The commands that go through all keys. They combine the draft's keys with the source's other ones.
+
+use crate::command::CommandSpec;
+use crate::database::Database;
+use crate::generic::databases::{check_flush, count_keys, flushed_keys};
+use crate::generic::keys::{matching_keys, scan_keys, scan_keys_in};
+use crate::protocol::{Args, Output, Result, reply};
+use crate::store::Store;
+use crate::store::draft::{held_names, holds, load};
+
+/// Number of random keys that `RANDOMKEY` tries before it lists all.
+const TRIES: usize = 100;
+
+type KeylessHandler = fn(&mut Store, &mut Store, Database, Args<'_>, &mut dyn Output) -> Result;
+
+/// Executes a valid call of a command that needs all keys. Returns false for any other command.
+pub(super) fn run(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    command: &CommandSpec,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> bool {
+    let handle: KeylessHandler = match command.name {
+        "keys" => keys,
+        "scan" => scan,
+        "dbsize" => dbsize,
+        "randomkey" => randomkey,
+        "flushdb" => return clear_unheld(draft, source, Some(database), args),
+        "flushall" => return clear_unheld(draft, source, None, args),
+        _ => return false,
+    };
+    // Each other key is then visible by the clocks of both stores, or by neither.
+    for name in source.keys.depending_on_time(draft.now()) {
+        load(draft, source, &name);
+    }
+    if let Err(error) = handle(draft, source, database, args, out) {
+        command.write_error(&error, args, out);
+    }
+    true
+}
+
+fn keys(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    reply(out, all_keys(draft, source, database, args[0]))
+}
+
+fn all_keys<'a>(draft: &'a Store, source: &'a Store, database: Database, pattern: &[u8]) -> Vec<&'a [u8]> {
+    let mut keys = matching_keys(source, database, pattern);
+    keys.retain(|key| !holds(source, &database.name_of(key)));
+    keys.extend(matching_keys(draft, database, pattern));
+    keys
+}
+
+/// Pages through the source's cells, so a cursor outlives the draft's copies. Keys without a cell there come
+/// with the first page: their commit may give them a cell that the cursor has passed.
+fn scan(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    let (draft, source) = (&*draft, &*source);
+    let store_of = |name: &[u8]| if holds(source, name) { draft } else { source };
+    let (next, mut keys) = scan_keys_in(source, &store_of, database, args)?;
+    if args[0].iter().all(|digit| matches!(digit, b'0' | b'+')) {
+        let everything = i64::MAX.to_string();
+        let (_, held) = scan_keys(draft, database, &[args, &[b"count", everything.as_bytes()]].concat())?;
+        keys.extend(held.into_iter().filter(|key| source.keys.content(&database.name_of(key)).is_none()));
+    }
+    reply(out, (next.to_string(), keys))
+}
+
+fn dbsize(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    _: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    let both = count_keys(draft, database) + count_keys(source, database);
+    let is_counted = |name: &&[u8]| database.key_of(name).is_some() && source.has(name);
+    reply(out, both - held_names(source).filter(is_counted).count())
+}
+
+fn randomkey(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    _: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    let mut rng = draft.rng.fork();
+    let (draft, source) = (&*draft, &*source);
+    let [held, others] = [draft, source].map(|store| store.keys.cells_at(database.place()));
+    let sample = |_| {
+        let rank = rng.usize(..(held.len() + others.len()).max(1));
+        let (store, cell) = match rank.checked_sub(held.len()) {
+            None => (draft, held.nth(rank)?),
+            Some(rank) => (source, others.nth(rank)?),
+        };
+        let (name, _) = store.keys.at(cell)?;
+        database.key_of(name).filter(|_| store.has(name) && holds(source, name) == (rank < held.len()))
+    };
+    let key = (0..TRIES).find_map(sample);
+    reply(out, key.or_else(|| rng.choice(all_keys(draft, source, database, b"*"))))
+}
+
+/// Removes the keys of a flush that the draft does not hold, with a copy of only one at a time. Returns
+/// false, because the ordinary command removes the rest and replies.
+fn clear_unheld(draft: &mut Store, source: &mut Store, database: Option<Database>, mode: Args<'_>) -> bool {
+    if check_flush(mode).is_ok() {
+        for name in flushed_keys(source, database.map(Database::place)) {
+            if !holds(source, &name) {
+                load(draft, source, &name);
+                draft.clear(&name);
+            }
+        }
+    }
+    false
+}

@@ -1,0 +1,140 @@
+//! The draft of an elected home: a second [`Store`] in which the leader runs its tasks.
+//!
+//! A decision must not reach a real store before a majority has it, because a store cannot undo a change.
+//! The leader therefore decides in a draft, which writes as the chain. The draft copies a key from the
+//! leader's real store, its *source*, at first use, and then receives the source's changes of that key. Its
+//! frames are *open* until the source has applied them.
+//!
+//! The host creates a draft with [`new`], and passes the same source to every function. It runs each batch of
+//! tasks between [`enter`] and [`leave`], proposes the [frames](Store::take_frames), and calls [`trim`] at
+//! each tick. A draft seals a frame only between tasks, so a task and its result commit together.
+//!
+//! `keyless.rs` has the commands that go through all keys. The content of a draft is in `store/draft/`.
+//!
+//! Imports: `command`, `database`, `execute`, `generic`, `keyspace`, `protocol`, `script`, `store`, `types`.
+
+mod keyless;
+#[cfg(test)]
+mod tests;
+
+use smallvec::SmallVec;
+
+use crate::command::CommandSpec;
+use crate::database::Database;
+use crate::execute;
+use crate::generic::{databases, sort};
+use crate::keyspace::NEVER;
+use crate::protocol::{Args, Output, is};
+use crate::script::{Caller, Script};
+use crate::store::Store;
+pub use crate::store::draft::{end, enter, has_news, leave, load, memory, new, open_frames, trim};
+use crate::store::draft::{holds, load_swapped};
+use crate::types::{Fields, Stream};
+
+/// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys.
+pub fn run(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    command: &CommandSpec,
+    args: &[&[u8]],
+    out: &mut dyn Output,
+) {
+    if command.check(args).is_err() {
+        return execute::run(draft, database, command, args, out);
+    }
+    if command.is_script() {
+        return run_script(&mut DraftCaller { draft, source, database }, command, args, out);
+    }
+    let names: SmallVec<[_; 2]> = command.keys_in(args).map(|at| database.name_of(args[at])).collect();
+    if names.is_empty() {
+        if !keyless::run(draft, source, database, command, args, out) {
+            execute::run(draft, database, command, args, out);
+        }
+        return load_swapped(draft, source);
+    }
+    if names.iter().all(|name| source_can_reply(draft, source, command, name)) {
+        return execute::run(source, database, command, args, out);
+    }
+    names.iter().for_each(|name| load(draft, source, name));
+    load_undeclared(draft, source, database, command, args);
+    execute::run(draft, database, command, args, out);
+    if !command.writes && command.counts_as_use(&source.keys) {
+        // A write counts as a use once the source applies it.
+        names.iter().for_each(|name| source.keys.note_read(name));
+    }
+}
+
+/// Returns true if a command would find the same in the source as in the draft. Reads then copy nothing.
+fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: &[u8]) -> bool {
+    if command.writes || command.blocking.is_some() || command.reads_by_pattern() {
+        return false;
+    }
+    if matches!(command.name, "object|idletime" | "object|freq") && draft.has(name) && source.has(name) {
+        return true;
+    }
+    let depends_on_time = || {
+        source.keys.content(name).is_some_and(|content| {
+            content.expiry() != NEVER
+                || content.part().is_some_and(Fields::has_expiries)
+                || content.part().is_some_and(|stream: &Stream| stream.count_consumers() > 0)
+        })
+    };
+    !holds(source, name) && (draft.now() == source.now() || !depends_on_time())
+}
+
+/// Loads the keys that a command uses without declaring them.
+fn load_undeclared(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Database,
+    command: &CommandSpec,
+    args: Args<'_>,
+) {
+    if command.reads_by_pattern() {
+        let (patterns, elements) = sort::lookups(draft, database, args);
+        let of_pattern =
+            |pattern| elements.iter().filter_map(move |element| sort::named_by(pattern, element));
+        for (key, _) in patterns.into_iter().flat_map(of_pattern) {
+            // The command only reads these keys, so a missing one need not be held.
+            let name = database.name_of(&key);
+            if source.keys.content(&name).is_some() {
+                load(draft, source, &name);
+            }
+        }
+    }
+    let (key, number) = match (command.name, args) {
+        ("move", [key, number]) => (key, Some(number)),
+        ("copy", [_, key, options @ ..]) => {
+            (key, options.windows(2).rfind(|pair| is(pair[0], "db")).map(|pair| &pair[1]))
+        }
+        _ => return,
+    };
+    if let Some(Ok(name)) = number.map(|number| databases::name_in(draft, number, key)) {
+        load(draft, source, &name);
+    }
+}
+
+fn run_script(caller: &mut DraftCaller<'_>, command: &CommandSpec, args: Args<'_>, out: &mut dyn Output) {
+    match Script::begin(caller.draft, command, args) {
+        Ok(mut script) => while !script.run(caller, out) {},
+        Err(error) => out.error(&error),
+    }
+}
+
+/// Executes the commands of a script in a draft, without any checks of a host.
+struct DraftCaller<'a> {
+    draft: &'a mut Store,
+    source: &'a mut Store,
+    database: Database,
+}
+
+impl Caller for DraftCaller<'_> {
+    fn store(&mut self) -> &mut Store {
+        self.draft
+    }
+
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
+        run(self.draft, self.source, self.database, command, &args[1..], out);
+    }
+}

@@ -1,0 +1,167 @@
+//! The leader's store as the source of a draft: the keys that the draft holds, and the frames that change them.
+
+use quipu_crdt::ReplicaId;
+
+use crate::causal::{History, Incarnation};
+use crate::collections::Table;
+use crate::frame::Frame;
+
+/// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
+const MAX_QUEUED: usize = 64 << 20;
+
+/// A frame, and the latest change of each incarnation that its author had seen.
+pub(super) struct CausalFrame {
+    pub(super) frame: Frame,
+    pub(super) seen: Vec<u64>,
+}
+
+impl CausalFrame {
+    /// Describes the latest frame of `author` that a history has noted.
+    pub(super) fn new(frame: &Frame, author: Incarnation, history: &History) -> Self {
+        Self { frame: frame.clone(), seen: history.seen_by(author).to_vec() }
+    }
+}
+
+/// The use of a key that the draft holds. Times are those of the host's steady clock, in milliseconds.
+#[derive(Clone, Copy)]
+pub(super) struct Hold {
+    /// True if a task or an open frame has needed the key since the last trim.
+    pub(super) is_used: bool,
+    /// The time of the last trim that found the key in use.
+    pub(super) used: u64,
+    /// The time of the last trim before the key was copied.
+    pub(super) copied: u64,
+}
+
+/// The changes that a store passes on to its draft. Frames that change no held key are not queued, so they
+/// cost the draft nothing.
+pub(in crate::store) struct Feed {
+    /// The incarnation as which the draft writes, if the store has a draft.
+    chain: Option<ReplicaId>,
+    /// True if the draft can catch up by applying the queued frames.
+    is_intact: bool,
+    /// The keys that the draft holds, whether or not they exist. It always holds the reserved key, too.
+    held: Table<Hold>,
+    /// False if `held` is empty. Every change of the store tests this.
+    has_keys: bool,
+    /// True if the frame that is being made or applied has changed something that the draft holds.
+    is_touched: bool,
+    queue: Vec<CausalFrame>,
+    queued_bytes: usize,
+}
+
+impl Feed {
+    pub(in crate::store) fn new(seed: u64) -> Self {
+        Self {
+            chain: None,
+            is_intact: false,
+            held: Table::new(seed),
+            has_keys: false,
+            is_touched: false,
+            queue: Vec::new(),
+            queued_bytes: 0,
+        }
+    }
+
+    /// Notes that the current frame changes a key.
+    #[inline]
+    pub(in crate::store) fn note_change(&mut self, key: &[u8]) {
+        if self.has_keys {
+            self.look_up(key);
+        }
+    }
+
+    /// Notes that the current frame changes the reserved key, a home, or the results of requests.
+    pub(in crate::store) const fn note_metadata(&mut self) {
+        self.is_touched = true;
+    }
+
+    /// Ends the current frame, and queues it if the draft needs it. The draft has the chain's frames already.
+    pub(in crate::store) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
+        if std::mem::take(&mut self.is_touched) && self.is_intact && !self.is_for(frame.incarnation) {
+            self.queued_bytes += frame.bytes.len();
+            self.queue.push(CausalFrame::new(frame, author, history));
+            if self.queued_bytes > MAX_QUEUED {
+                self.interrupt();
+            }
+        }
+    }
+
+    /// Notes a change that the draft cannot follow key by key, such as a flush. It then begins anew.
+    pub(in crate::store) fn interrupt(&mut self) {
+        self.is_intact = false;
+        self.held.clear();
+        self.has_keys = false;
+        self.take_frames();
+    }
+
+    /// Returns true if the store has a draft that writes as this incarnation.
+    pub(in crate::store) fn is_for(&self, incarnation: ReplicaId) -> bool {
+        self.chain == Some(incarnation)
+    }
+
+    /// Begins to feed an empty draft of a chain, or no draft.
+    pub(super) fn restart(&mut self, chain: Option<ReplicaId>) {
+        self.interrupt();
+        self.chain = chain;
+        self.is_intact = chain.is_some();
+    }
+
+    pub(super) fn take_frames(&mut self) -> Vec<CausalFrame> {
+        self.queued_bytes = 0;
+        std::mem::take(&mut self.queue)
+    }
+
+    /// Notes a use of a key. Returns true if the draft did not hold it yet.
+    pub(super) fn hold(&mut self, key: &[u8], now: u64) -> bool {
+        let is_new = !self.note_use(key);
+        if is_new {
+            self.held.insert(key, Hold { is_used: true, used: now, copied: now });
+            self.has_keys = true;
+        }
+        is_new
+    }
+
+    /// Notes a use of a key. Returns false if the draft does not hold it.
+    pub(super) fn note_use(&mut self, key: &[u8]) -> bool {
+        let hold = self.held.find(key).and_then(|cell| self.held.at_mut(cell));
+        hold.map(|hold| hold.is_used = true).is_some()
+    }
+
+    /// Releases the keys for which `keep` returns false.
+    pub(super) fn retain(&mut self, keep: &mut dyn FnMut(&[u8], &mut Hold) -> bool) {
+        for cell in self.held.cells().from(0).collect::<Vec<_>>() {
+            if self.held.entry_mut(cell).is_some_and(|(key, hold)| !keep(key, hold)) {
+                self.held.remove(cell);
+            }
+        }
+        self.has_keys = !self.held.is_empty();
+    }
+
+    pub(super) fn holds(&self, key: &[u8]) -> bool {
+        self.held.find(key).is_some()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &[u8]> {
+        self.held.iter().map(|(name, _)| name)
+    }
+
+    /// Returns the number of held keys, and the highest number so far.
+    pub(super) fn count_held(&self) -> (usize, usize) {
+        (self.held.len(), self.held.end())
+    }
+
+    pub(super) const fn is_intact(&self) -> bool {
+        self.is_intact
+    }
+
+    /// Returns true if something that the draft holds has changed since it last caught up.
+    pub(super) const fn has_news(&self) -> bool {
+        !self.is_intact || self.is_touched || !self.queue.is_empty()
+    }
+
+    #[inline(never)]
+    fn look_up(&mut self, key: &[u8]) {
+        self.is_touched = self.is_touched || self.holds(key);
+    }
+}

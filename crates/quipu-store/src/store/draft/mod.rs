@@ -1,0 +1,285 @@
+//! The content of a draft: copies of some keys of its source, and the open frames on top of them.
+//!
+//! After [`enter`], the draft knows exactly the source's changes and its own open frames, and each key that
+//! it holds has the content that follows from these. Any other key is as in the source, because the keys of
+//! open frames stay pinned. Both stores give each incarnation the same index, so a copy is a plain clone.
+//!
+//! - `feed.rs`: the source's side. `trim.rs`: dropping keys, and cleaning up for the chain.
+
+mod feed;
+mod trim;
+
+use std::collections::VecDeque;
+
+use quipu_crdt::{NodeName, ReplicaId};
+
+use super::Store;
+use super::missing::{MissingValues, patched};
+use crate::causal::{Author, Dot, History, Incarnation};
+use crate::database::{Database, RESERVED, key_at};
+use crate::frame::{Frame, FrameError, Parsed, header, keys_of};
+use crate::keyspace::Keyspace;
+use crate::types::Change;
+use feed::CausalFrame;
+pub(super) use feed::Feed;
+use trim::LeftoverSweep;
+pub use trim::{memory, trim};
+
+/// The state that only a draft has.
+#[derive(Default)]
+pub(crate) struct Draft {
+    /// The site of the source. `None` in a store that is no draft.
+    leader: Option<NodeName>,
+    /// The frames that the source has not applied yet, in order.
+    open: VecDeque<CausalFrame>,
+    /// True from [`enter`] to [`leave`], while the draft has the source's scripts.
+    is_entered: bool,
+    /// The host's steady clock at the last [`trim()`].
+    trimmed: u64,
+    sweep: LeftoverSweep,
+}
+
+impl Draft {
+    /// Returns true if the store is a draft.
+    #[inline]
+    pub(crate) const fn is_on(&self) -> bool {
+        self.leader.is_some()
+    }
+
+    pub(super) const fn leader(&self) -> Option<NodeName> {
+        self.leader
+    }
+
+    /// Notes a frame that the store has sealed.
+    pub(super) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
+        if self.is_on() {
+            self.open.push_back(CausalFrame::new(frame, author, history));
+        }
+    }
+}
+
+/// Creates the draft of a new leader, which writes as `chain`. It replaces any earlier draft of `source`.
+///
+/// The draft inherits the `open` frames, except those that the source has applied. Its clock starts at the
+/// chain's last time. Fails if a frame is damaged, or does not follow the source and the frames before it.
+pub fn new(source: &mut Store, chain: ReplicaId, open: &[Frame], seed: u64) -> Result<Store, FrameError> {
+    let refused = FrameError::Malformed { at: 0 };
+    if !source.history.has_room_for(&[chain]) {
+        return Err(refused);
+    }
+    source.seal();
+    let mut draft = Store::new(chain, seed);
+    draft.draft.leader = Some(source.id().node);
+    // A draft begins anew after a flush, so it remembers no frames for that.
+    draft.recent.forget(|_, _| true, true);
+    let mut time = source.homes.chain_time(chain);
+    let committed = source.history.known_of(chain);
+    let mut known = committed;
+    for frame in open.iter().filter(|frame| frame.last > committed) {
+        let Parsed { header, changes, .. } = Parsed::parse(&frame.bytes)?;
+        let follows = header.incarnation == chain && header.first == known + 1;
+        let has_past = header.seen.iter().all(|change| source.history.knows(*change));
+        if !follows || !has_past || changes.iter().any(Change::is_flush) {
+            return Err(refused);
+        }
+        (known, time) = (header.last(), time.max(header.time));
+        draft.draft.open.push_back(CausalFrame { frame: frame.clone(), seen: Vec::new() });
+    }
+    draft.now = time;
+    rebuild(&mut draft, source);
+    Ok(draft)
+}
+
+/// Prepares a draft for a batch of tasks. The source must not change until [`leave`].
+///
+/// This seals both stores, and brings the draft up to date. The draft's next frame has then seen all of the
+/// source's changes, so the host must log these first.
+pub fn enter(draft: &mut Store, source: &mut Store) {
+    source.seal();
+    draft.seal();
+    if close_committed(draft, source) && source.feed.is_intact() {
+        catch_up(draft, source);
+    } else {
+        rebuild(draft, source);
+    }
+    if !std::mem::replace(&mut draft.draft.is_entered, true) {
+        draft.scripts.swap_shared(&mut source.scripts);
+    }
+}
+
+/// Ends a batch of tasks. The source gets its scripts back.
+pub fn leave(draft: &mut Store, source: &mut Store) {
+    if std::mem::take(&mut draft.draft.is_entered) {
+        draft.scripts.swap_shared(&mut source.scripts);
+    }
+    let garbage = draft.keys.take_lazy_free();
+    if !garbage.is_empty() {
+        source.keys.free_later(garbage);
+    }
+}
+
+/// Discards a draft with its open frames, when its site stops leading.
+pub fn end(mut draft: Store, source: &mut Store) {
+    leave(&mut draft, source);
+    source.feed.restart(None);
+    source.keys.free_later(draft.keys);
+}
+
+/// Returns true if the source has changed something that the draft holds, such as an awaited key.
+#[inline]
+pub const fn has_news(_draft: &Store, source: &Store) -> bool {
+    source.feed.has_news()
+}
+
+/// Returns the sealed frames that the source had not applied at the last [`enter`], in order.
+pub fn open_frames(draft: &Store) -> impl Iterator<Item = &Frame> {
+    draft.draft.open.iter().map(|open| &open.frame)
+}
+
+/// Makes the draft hold the key with a stored name. Call it before the draft's methods look at that key.
+pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
+    debug_assert_eq!(draft.history.known(source.me), source.last_number(), "the source has changed");
+    if name != RESERVED && source.feed.hold(name, draft.draft.trimmed) {
+        copy(draft, source, name);
+    }
+}
+
+/// Returns true if the draft of `source` holds a key. Otherwise the source has the key's content.
+pub(crate) fn holds(source: &Store, name: &[u8]) -> bool {
+    name == RESERVED || source.feed.holds(name)
+}
+
+/// Returns the stored names of the keys that the draft of `source` holds, without the reserved one.
+pub(crate) fn held_names(source: &Store) -> impl Iterator<Item = &[u8]> {
+    source.feed.names()
+}
+
+/// Loads the keys that blocked clients will wait for once they have noticed a `SWAPDB`.
+pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
+    if !draft.watches.is_swapped() {
+        return;
+    }
+    let databases: Vec<Database> = (0..).map_while(|number| draft.databases.get(number)).collect();
+    for name in draft.watches.names() {
+        databases.iter().for_each(|database| load(draft, source, &database.name_of(key_at(&name))));
+    }
+}
+
+fn copy(draft: &mut Store, source: &Store, name: &[u8]) {
+    if let Some(content) = source.keys.content(name) {
+        draft.keys.restore(name, |object| *object = content.to_object().into_owned());
+        if source.missing.contains(name) {
+            draft.missing.note(&draft.keys, name);
+        }
+    }
+}
+
+/// Forgets the open frames that the source has applied. If it has applied frames of another leader instead,
+/// all open frames are void, and the result is false.
+fn close_committed(draft: &mut Store, source: &Store) -> bool {
+    let committed = source.history.known_of(draft.id());
+    let next = draft.last_number() + 1;
+    let open = &mut draft.draft.open;
+    while open.pop_front_if(|open| open.frame.last <= committed).is_some() {}
+    let continues = open.front().map_or(next, |open| open.frame.first) == committed + 1;
+    if !continues {
+        open.clear();
+    }
+    continues
+}
+
+/// Applies the source's new changes of held keys, and takes over what it knows of all others.
+fn catch_up(draft: &mut Store, source: &mut Store) {
+    draft.history.follow_times(&source.history, draft.me);
+    copy_settings(draft, source);
+    let frames = source.feed.take_frames();
+    for frame in &frames {
+        apply(draft, frame, &|name| holds(source, name));
+    }
+    draft.history.follow(&source.history, draft.me);
+    if !frames.is_empty() {
+        // An open frame has replaced the base of a patch here, but not yet in the source.
+        for (name, _) in draft.missing() {
+            draft.supply(&name, patched(&source.keys, &source.history, &name));
+        }
+        load_swapped(draft, source);
+    }
+}
+
+/// Begins anew from the source's content, and applies the open frames to it, as their commits will.
+fn rebuild(draft: &mut Store, source: &mut Store) {
+    let chain = draft.id();
+    draft.me = source.history.index_of(chain);
+    draft.history = source.history.clone();
+    draft.history.follow(&source.history, draft.me);
+    let old = std::mem::replace(&mut draft.keys, Keyspace::new(source.keys.seed(), draft.me));
+    source.keys.free_later(old);
+    source.feed.restart(Some(chain));
+    draft.keys.set_time(draft.now);
+    draft.missing = MissingValues::default();
+    draft.draft.sweep = LeftoverSweep::default();
+    draft.homes.copy_for_chain(&source.homes, chain);
+    draft.answers = source.answers.without_new();
+    copy(draft, source, RESERVED);
+    draft.read_reserved();
+    let mut open = std::mem::take(&mut draft.draft.open);
+    for open in &mut open {
+        inherit(draft, source, open);
+    }
+    draft.draft.open = open;
+    draft.note_time();
+    copy_settings(draft, source);
+    for name in draft.watches.names() {
+        load(draft, source, &name);
+    }
+    draft.watches.note_all();
+    load_swapped(draft, source);
+}
+
+/// Applies an open frame that the draft's content lacks.
+fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
+    let Ok((header, _)) = header(&open.frame.bytes) else { return };
+    for name in keys_of(&open.frame.bytes).0 {
+        load(draft, source, &name);
+    }
+    draft.format = draft.format.max(header.version);
+    draft.history.note_frame(draft.me, header.first, &header.seen);
+    draft.history.times.note(draft.me, header.first, header.time);
+    open.seen = draft.history.seen_by(draft.me).to_vec();
+    apply(draft, open, &|_| true);
+}
+
+/// Applies a frame's changes of the keys for which `is_wanted` is true.
+fn apply(draft: &mut Store, CausalFrame { frame, seen }: &CausalFrame, is_wanted: &dyn Fn(&[u8]) -> bool) {
+    let (Ok(parsed), Some(incarnation)) =
+        (Parsed::parse(&frame.bytes), draft.history.find(frame.incarnation))
+    else {
+        return;
+    };
+    let Parsed { header, changes, mut increments } = parsed;
+    let past = (0..).zip(seen.iter().copied()).chain([(incarnation, header.first - 1)]);
+    past.for_each(|(incarnation, number)| draft.history.raise_known(incarnation, number));
+    let mut authors = (header.first..).map(|number| Author { dot: Dot::new(incarnation, number), seen });
+    for (change, author) in changes.iter().zip(&mut authors).filter(|(change, _)| is_wanted(change.key())) {
+        draft.apply_change(change, &author, header.version, false);
+    }
+    while let Some((increment, author)) = increments.next().zip(authors.next()) {
+        if is_wanted(increment.key) {
+            draft.keys.apply_increment(&increment, &author, &draft.history);
+            draft.notify(increment.key);
+        }
+    }
+    draft.history.raise_known(incarnation, frame.last);
+}
+
+fn copy_settings(draft: &mut Store, source: &Store) {
+    draft.write_format(source.format);
+    draft.is_range = source.is_range;
+    draft.stream_node = source.stream_node;
+    draft.id_time = source.id_time;
+    draft.keys.measure_uses(source.eviction.measure());
+    if draft.peers != source.peers {
+        draft.peers.clone_from(&source.peers);
+    }
+    draft.events.follow_leader(&source.events);
+}

@@ -1,0 +1,160 @@
+//! The periodic work of a draft: dropping the keys that it no longer needs, and cleaning up for the chain.
+
+use super::feed::Hold;
+use super::{apply, copy, enter, leave, load, rebuild};
+use crate::collections::ENTRIES;
+use crate::database::RESERVED;
+use crate::frame::Parsed;
+use crate::keyspace::{Content, Object};
+use crate::store::Store;
+use crate::store::chain::continue_chain;
+use crate::types::ENTRY;
+
+/// Estimated size from which a key is worth keeping between uses, in bytes.
+const LARGE: usize = 4 << 10;
+
+/// The time for which a large key stays after its last use, in milliseconds.
+const MAX_IDLE: u64 = 10_000;
+
+/// The time after which a counter with ids is copied again, in milliseconds. Only the source forgets ids.
+const MAX_AGE_OF_IDS: u64 = 60_000;
+
+/// The number of held keys after which a draft that is nearly empty again frees its tables.
+const MANY_KEYS: usize = 1 << 16;
+
+/// Maximum number of the source's keys that one trim examines in vain, and that it cleans up.
+const SWEPT: u32 = 2000;
+
+/// The time after which an idle chain reports what it has seen, in milliseconds.
+const REPORT_EVERY: u64 = 10_000;
+
+/// The search for leftovers that only the chain can remove, in the keys that the draft does not hold.
+///
+/// The change that left them may have arrived under another leader, so no list of such keys would be complete.
+#[derive(Default)]
+pub(super) struct LeftoverSweep {
+    /// The next cell of the source.
+    next: u32,
+    /// The number of changes that the source knew when the current or last round began.
+    changes: Option<u64>,
+}
+
+/// Drops the keys that are neither pinned nor watched: small ones that were not used since the last call, and
+/// large ones after ten idle seconds. Call it at each tick. `now` is the host's steady clock, in milliseconds.
+///
+/// It seals both stores as [`enter`] does, and can leave changes for [`Store::take_frames`].
+pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
+    let was_entered = draft.draft.is_entered;
+    enter(draft, source);
+    if draft.homes.chain().is_some() {
+        sweep(draft, source);
+        report(draft);
+    }
+    draft.seal();
+    draft.draft.trimmed = now;
+    draft.history.times.forget_as(&source.history.times);
+    pin(draft, source);
+    drop_idle(draft, source, now);
+    let (held, peak) = source.feed.count_held();
+    if peak >= MANY_KEYS && held < peak / 64 && draft.draft.open.is_empty() && draft.watches.is_empty() {
+        rebuild(draft, source);
+    }
+    if !was_entered {
+        leave(draft, source);
+    }
+}
+
+/// Returns the number of keys in a draft, and their estimated size in bytes.
+pub fn memory(draft: &Store) -> (usize, usize) {
+    let keys = draft.keys.iter().filter(|(name, _)| *name != RESERVED);
+    keys.fold((0, 0), |(keys, bytes), (name, content)| {
+        (keys + 1, bytes + ENTRY + name.len() + content.memory(&draft.history, ENTRIES))
+    })
+}
+
+/// Marks the keys of open frames as used. The source lacks their changes, so a new copy would undo them.
+fn pin(draft: &Store, source: &mut Store) {
+    for open in &draft.draft.open {
+        let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(&open.frame.bytes) else { continue };
+        let mut pin = |name: &[u8]| {
+            let is_held = name == RESERVED || source.feed.note_use(name);
+            debug_assert!(is_held, "a task has changed {} without loading it", name.escape_ascii());
+        };
+        changes.iter().for_each(|change| pin(change.key()));
+        while let Some(increment) = increments.next() {
+            pin(increment.key);
+        }
+    }
+}
+
+fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
+    let mut outdated = Vec::new();
+    source.feed.retain(&mut |name, hold: &mut Hold| {
+        let content = draft.keys.content(name);
+        let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE;
+        let is_used =
+            std::mem::take(&mut hold.is_used) || draft.watches.has(name) || draft.watches.is_swapped();
+        if is_used {
+            hold.used = now;
+        } else if now.saturating_sub(hold.used) >= MAX_IDLE || !content.is_some_and(is_large) {
+            draft.keys.discard(name);
+            return false;
+        }
+        let has_ids = || content.and_then(Content::object).and_then(Object::ids).is_some();
+        if now.saturating_sub(hold.copied) >= MAX_AGE_OF_IDS && has_ids() {
+            hold.copied = now;
+            outdated.push(name.to_vec());
+        }
+        true
+    });
+    if outdated.is_empty() {
+        return;
+    }
+    for name in &outdated {
+        draft.keys.discard(name);
+        copy(draft, source, name);
+    }
+    let open = std::mem::take(&mut draft.draft.open);
+    open.iter().for_each(|open| apply(draft, open, &|name| outdated.iter().any(|other| other == name)));
+    draft.draft.open = open;
+}
+
+/// Loads some keys with leftovers of the chain. The draft removes these when it seals its frame.
+fn sweep(draft: &mut Store, source: &mut Store) {
+    let LeftoverSweep { next, changes } = &mut draft.draft.sweep;
+    let known = Some(source.history.all_known().iter().sum());
+    if *next == 0 && std::mem::replace(changes, known) == known {
+        return;
+    }
+    let (mut found, mut in_vain) = (Vec::new(), 0);
+    let mut cells = source.keys.table().cells().from(*next);
+    while in_vain < SWEPT
+        && found.len() < SWEPT as usize
+        && let Some(cell) = cells.next()
+    {
+        let has_leftovers = |object: &Object| object.has_leftovers(draft.me, object.passed(draft.now));
+        match source.keys.at(cell) {
+            Some((name, Content::Object(object))) if has_leftovers(object) => found.push(name.to_vec()),
+            _ => in_vain += 1,
+        }
+    }
+    *next = cells.next().unwrap_or(0);
+    drop(cells);
+    for name in found {
+        load(draft, source, &name);
+        draft.keys.leftovers().push(name);
+    }
+}
+
+/// Makes an empty entry if the chain has been idle while sites wrote. They keep the dots of bits and the ids
+/// of increments until a frame of the chain has seen them.
+fn report(draft: &mut Store) {
+    let is_idle = draft.draft.open.is_empty() && draft.outbox.count() == 0 && draft.last_number() > 0;
+    if is_idle
+        && draft.history.clock(draft.me) + REPORT_EVERY <= draft.now
+        && !draft.history.newer_than_seen_by(draft.me).is_empty()
+        && let Some(term) = draft.homes.chain().map(|chain| chain.term)
+    {
+        continue_chain(draft, term, None);
+    }
+}
