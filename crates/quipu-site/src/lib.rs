@@ -43,6 +43,7 @@
 //! |---|---|
 //! | `settings.rs`, `wal.rs`, `protocol/` | what a world gives and gets: inputs, effects, messages, the WAL |
 //! | `founding/` | the agreement of new sites on the one that founds their cluster |
+//! | `consensus/` | Raft for an elected home: elections, commits, changes of voters |
 //! | `clock/` | the site's time, also if a host's clock is wrong |
 //! | `replica/` | commits, causal delivery, the list of members, and the context `Cx` of a step |
 //! | `replication/` | links: what each peer has, and what it is sent |
@@ -54,6 +55,8 @@
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
 mod clock;
+#[expect(dead_code, reason = "no site elects its home yet")]
+mod consensus;
 pub mod data_dir;
 mod founding;
 mod home;
@@ -70,10 +73,12 @@ mod testing;
 mod wal;
 
 pub use clock::ClockState;
+pub use consensus::RaftLog;
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::Guard;
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};
+pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Hello, IN_SYNC, Input, Message,
     Now, Outcome, Publication, Reading, Reason, SnapshotStep, StoredMessage, Task, TopicKind, begins_batch,

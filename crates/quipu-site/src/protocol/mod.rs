@@ -2,11 +2,13 @@
 //!
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
+//! - `raft.rs`: the messages of an elected home.
 //!
 //! Imports: nothing.
 
 mod event;
 mod message;
+mod raft;
 mod task;
 mod time;
 mod topic;
@@ -17,6 +19,8 @@ pub use event::{
 };
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Hello, Message};
+pub(crate) use raft::AppendedEntry;
+pub use raft::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub(crate) use task::arg_slices;
 pub use task::{Task, begins_batch};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};

@@ -1,0 +1,107 @@
+//! Two clocks: that of the chain, on which locks expire, and that of timeouts.
+
+use std::collections::BTreeMap;
+
+use crate::protocol::{MAX_CLOCK_SKEW, Now};
+
+/// The number of terms whose clocks are remembered.
+const MAX_TERMS: usize = 16;
+
+/// The number of heartbeats after which older samples begin to expire, because clocks drift.
+const WINDOW: u32 = 64;
+
+/// The longest usual time between two ticks, in milliseconds.
+const MAX_TICK: u64 = 150;
+
+/// The clocks of recent leaders, relative to this site's wall clock.
+///
+/// A new leader's clock must not be ahead of its predecessor's, or a lock would expire early. A time in a
+/// message is a lower bound of the sender's clock, so each one gives an upper bound of the *lag*, by which that
+/// clock is behind this site's. The smallest bound is too large by only one message delay.
+#[derive(Debug, Default)]
+pub(super) struct ChainClock {
+    terms: BTreeMap<u64, LagSamples>,
+}
+
+/// The smallest lags in the current and the previous window, in milliseconds.
+#[derive(Debug)]
+struct LagSamples {
+    current: i64,
+    previous: i64,
+    heartbeats: u32,
+}
+
+impl ChainClock {
+    /// Notes that the clock of a term's leader has reached `time`.
+    pub(super) fn observe(&mut self, term: u64, time: u64, now: Now) {
+        let lag = difference(now.wall, time);
+        match self.terms.get_mut(&term) {
+            Some(samples) => samples.current = samples.current.min(lag),
+            None => self.set(term, lag),
+        }
+    }
+
+    /// Notes the time in a heartbeat. Other times can be old, so only heartbeats replace earlier samples.
+    pub(super) fn observe_heartbeat(&mut self, term: u64, time: u64, now: Now) {
+        if let Some(samples) = self.terms.get_mut(&term) {
+            samples.heartbeats += 1;
+            if samples.heartbeats == WINDOW {
+                *samples = LagSamples { current: i64::MAX, previous: samples.current, heartbeats: 0 };
+            }
+        }
+        self.observe(term, time, now);
+    }
+
+    pub(super) fn set(&mut self, term: u64, lag: i64) {
+        self.terms.insert(term, LagSamples { current: lag, previous: lag, heartbeats: 0 });
+        if self.terms.len() > MAX_TERMS {
+            self.terms.pop_first();
+        }
+    }
+
+    pub(super) fn lag(&self, term: u64) -> Option<i64> {
+        self.terms.get(&term).map(|samples| samples.current.min(samples.previous))
+    }
+
+    /// Returns a lower bound of the clock of a term's leader.
+    pub(super) fn time(&self, term: u64, now: Now) -> Option<u64> {
+        self.lag(term).map(|lag| now.wall.saturating_add_signed(lag.saturating_neg()))
+    }
+
+    /// Returns the lag for a new leader whose last entry has this term. It never runs ahead of its own clock.
+    pub(super) fn lag_after(&self, term: u64) -> u64 {
+        match self.lag(term) {
+            Some(lag) => u64::try_from(lag).unwrap_or(0).min(MAX_CLOCK_SKEW),
+            None if term == 0 => 0,
+            None => MAX_CLOCK_SKEW,
+        }
+    }
+}
+
+fn difference(left: u64, right: u64) -> i64 {
+    left.checked_signed_diff(right).unwrap_or(if left > right { i64::MAX } else { i64::MIN })
+}
+
+/// The time for which this site has been running, in milliseconds.
+///
+/// It leaves out most of a stall. Heartbeats wait unread during a stall, so that is no silence of the others.
+pub(super) struct Uptime {
+    now: u64,
+    steady: u64,
+    max_step: u64,
+}
+
+impl Uptime {
+    pub(super) fn new(now: Now, timeout: u64) -> Self {
+        Self { now: 0, steady: now.steady, max_step: MAX_TICK.max(timeout / 4) }
+    }
+
+    pub(super) fn advance(&mut self, now: Now) {
+        self.now += now.steady.saturating_sub(self.steady).min(self.max_step);
+        self.steady = now.steady;
+    }
+
+    pub(super) const fn now(&self) -> u64 {
+        self.now
+    }
+}

@@ -1,0 +1,59 @@
+//! The commit rule, and the acknowledgements that it counts.
+//!
+//! An acknowledgement is a position. It says that a voter accepted that entry *in the entry's own term*, and has
+//! its log on disk up to there. Any site can count acknowledgements, whatever its own term.
+
+use std::collections::VecDeque;
+
+use quipu_store::{Position, Voter};
+
+use super::log::RaftLog;
+use super::voters::is_majority;
+
+/// The number of syncs in progress that are told apart. Later entries wait for the last one.
+const MAX_SYNCS: usize = 1024;
+
+/// This site's acknowledgements.
+#[derive(Default)]
+pub(super) struct Acknowledgements {
+    synced: Position,
+    /// Later ones, each with the position up to which the WAL must be synced first.
+    unsynced: VecDeque<(Position, u64)>,
+}
+
+impl Acknowledgements {
+    pub(super) fn push(&mut self, position: Position, wal_end: u64) {
+        self.unsynced.truncate(MAX_SYNCS - 1);
+        self.unsynced.push_back((position, wal_end));
+    }
+
+    /// Notes the progress of the disk. Returns true if there is a new acknowledgement.
+    pub(super) fn note_synced(&mut self, wal_synced: u64) -> bool {
+        let before = self.synced;
+        // An acknowledged entry must survive a power cut.
+        while let Some((position, _)) = self.unsynced.pop_front_if(|(_, end)| *end <= wal_synced) {
+            self.synced = position;
+        }
+        self.synced != before
+    }
+
+    pub(super) const fn synced(&self) -> Position {
+        self.synced
+    }
+
+    #[inline]
+    pub(super) fn is_syncing(&self) -> bool {
+        !self.unsynced.is_empty()
+    }
+}
+
+/// Returns true if the open entry at `position` is committed, and with it all earlier ones.
+pub(super) fn is_committed(
+    log: &RaftLog,
+    position: Position,
+    acknowledged: impl Fn(&Voter) -> Position,
+) -> bool {
+    // An acknowledgement from a later term can be for a log without this entry.
+    let has_entry = |acknowledged: Position| acknowledged.term == position.term && acknowledged >= position;
+    is_majority(log.voters_at(position.index), |voter| has_entry(acknowledged(voter)))
+}

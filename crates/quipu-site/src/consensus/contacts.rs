@@ -1,0 +1,125 @@
+//! The other sites, as their heartbeats describe them. Times are those of [`Uptime`](super::clock::Uptime).
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use quipu_store::{Position, Voter};
+
+use crate::protocol::RaftHeartbeat;
+
+/// The linked sites, and the voters that were linked earlier.
+pub(super) struct Contacts {
+    sites: BTreeMap<NodeName, Contact>,
+    timeout: u64,
+}
+
+#[derive(Default)]
+struct Contact {
+    is_linked: bool,
+    /// True once a heartbeat has arrived on the current link.
+    is_greeted: bool,
+    latest: Option<RaftHeartbeat>,
+    heard_at: Option<u64>,
+    /// The latest time at which the site was heard, and said that it hears this one.
+    connected_at: Option<u64>,
+}
+
+impl Contacts {
+    pub(super) const fn new(timeout: u64) -> Self {
+        Self { sites: BTreeMap::new(), timeout }
+    }
+
+    pub(super) fn set_linked(&mut self, name: NodeName, is_linked: bool) {
+        let contact = self.sites.entry(name).or_default();
+        (contact.is_linked, contact.is_greeted) = (is_linked, false);
+    }
+
+    /// Stores a heartbeat. Returns true if it is the first one on its link, or ends a silence.
+    pub(super) fn note_heartbeat(&mut self, heartbeat: RaftHeartbeat, now: u64) -> bool {
+        let name = heartbeat.sender.name;
+        let was_heard = self.hears(name, now);
+        let contact = self.sites.entry(name).or_default();
+        let was_greeted = std::mem::replace(&mut contact.is_greeted, true);
+        contact.latest = Some(heartbeat);
+        self.note_alive(name, now);
+        !(was_heard && was_greeted)
+    }
+
+    /// Notes that a site's latest heartbeat still holds.
+    pub(super) fn note_alive(&mut self, name: NodeName, now: u64) {
+        let Some(contact) = self.sites.get_mut(&name).filter(|contact| contact.is_greeted) else { return };
+        contact.heard_at = Some(now);
+        if contact.latest.as_ref().is_some_and(|latest| latest.hears_receiver) {
+            contact.connected_at = Some(now);
+        }
+    }
+
+    /// Forgets the sites that are neither linked nor voters.
+    pub(super) fn prune(&mut self, voters: &[Voter]) {
+        self.sites
+            .retain(|name, contact| contact.is_linked || voters.iter().any(|voter| voter.name == *name));
+    }
+
+    pub(super) fn linked(&self) -> impl Iterator<Item = NodeName> {
+        self.sites.iter().filter(|(_, contact)| contact.is_linked).map(|(name, _)| *name)
+    }
+
+    pub(super) fn is_linked(&self, name: NodeName) -> bool {
+        self.sites.get(&name).is_some_and(|contact| contact.is_linked)
+    }
+
+    /// Returns true if a site was heard within the timeout.
+    pub(super) fn hears(&self, name: NodeName, now: u64) -> bool {
+        self.sites.get(&name).is_some_and(|contact| self.is_recent(contact.heard_at, now))
+    }
+
+    /// Returns true if messages have passed in both directions within the timeout.
+    pub(super) fn is_connected(&self, voter: &Voter, now: u64) -> bool {
+        self.of(voter).is_some_and(|contact| self.is_recent(contact.connected_at, now))
+    }
+
+    /// Returns the time since messages last passed in both directions, or since this site's start.
+    pub(super) fn absence(&self, voter: &Voter, now: u64) -> u64 {
+        now - self.of(voter).and_then(|contact| contact.connected_at).unwrap_or(0)
+    }
+
+    /// Returns the latest heartbeats of all sites.
+    pub(super) fn heartbeats(&self) -> impl Iterator<Item = &RaftHeartbeat> {
+        self.sites.values().filter_map(|contact| contact.latest.as_ref())
+    }
+
+    /// Returns the latest heartbeats of the sites that a message would reach now.
+    pub(super) fn reachable(&self, now: u64) -> impl Iterator<Item = &RaftHeartbeat> {
+        let is_up = move |contact: &&Contact| contact.is_greeted && self.is_recent(contact.heard_at, now);
+        let heartbeats = self.sites.values().filter(is_up).filter_map(|contact| contact.latest.as_ref());
+        heartbeats.filter(|heartbeat| heartbeat.hears_receiver)
+    }
+
+    /// Returns the latest heartbeat of the site with a name, whatever its directory.
+    pub(super) fn latest(&self, name: NodeName) -> Option<&RaftHeartbeat> {
+        self.sites.get(&name)?.latest.as_ref()
+    }
+
+    pub(super) fn acknowledged(&self, voter: &Voter) -> Position {
+        self.latest_of(voter).map(|latest| latest.acknowledged).unwrap_or_default()
+    }
+
+    /// Returns the latest entry that a site has acknowledged or applied.
+    pub(super) fn progress(&self, voter: &Voter) -> Position {
+        self.latest_of(voter).map(|latest| latest.acknowledged.max(latest.applied)).unwrap_or_default()
+    }
+
+    fn latest_of(&self, voter: &Voter) -> Option<&RaftHeartbeat> {
+        self.of(voter)?.latest.as_ref()
+    }
+
+    fn of(&self, voter: &Voter) -> Option<&Contact> {
+        let contact = self.sites.get(&voter.name)?;
+        // A restored directory may have forgotten votes and entries, so it does not speak for the voter.
+        (contact.latest.as_ref()?.sender == *voter).then_some(contact)
+    }
+
+    fn is_recent(&self, time: Option<u64>, now: u64) -> bool {
+        time.is_some_and(|time| now - time < self.timeout)
+    }
+}

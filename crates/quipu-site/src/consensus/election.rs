@@ -1,0 +1,218 @@
+//! Elections: a pre-vote, which changes nothing, and then a vote in a new term.
+//!
+//! A term has one leader, because a voter has one vote in it. That leader has every committed entry, because
+//! one of its voters has the entry, and votes for no log that ends earlier than its own.
+
+use quipu_crdt::NodeName;
+use quipu_store::Voter;
+
+use super::voters::is_majority;
+use super::{Raft, RaftHost};
+use crate::protocol::{Ballot, RaftMessage};
+
+/// A site's state as a candidate and as a voter.
+#[derive(Default)]
+pub(super) struct Elections {
+    /// The time at which the site starts a pre-vote.
+    deadline: u64,
+    pre_vote: Option<Campaign>,
+    /// The candidacy for the current term. Slow votes can still win it during the next pre-vote.
+    candidacy: Option<Campaign>,
+    /// A granted vote, and the position up to which the WAL must be synced before it counts.
+    unsynced_vote: Option<(Ballot, u64)>,
+    /// The latest term whose leader was heard, and the latest time of that.
+    led_term: u64,
+    led_at: u64,
+    leaders_seen: u64,
+}
+
+/// A ballot of this site, and the votes for it.
+struct Campaign {
+    ballot: Ballot,
+    votes: Vec<Voter>,
+}
+
+impl Elections {
+    /// Ends all campaigns, because the term has a leader.
+    pub(super) fn note_leader(&mut self, term: u64, now: u64) {
+        self.leaders_seen += u64::from(term != self.led_term);
+        (self.led_term, self.led_at) = (term, now);
+        (self.pre_vote, self.candidacy) = (None, None);
+    }
+
+    pub(super) const fn note_resignation(&mut self, now: u64) {
+        self.led_at = now;
+    }
+
+    #[inline]
+    pub(super) const fn is_syncing(&self) -> bool {
+        self.unsynced_vote.is_some()
+    }
+
+    pub(super) const fn silence(&self, now: u64) -> u64 {
+        now - self.led_at
+    }
+
+    pub(super) const fn leaders_seen(&self) -> u64 {
+        self.leaders_seen
+    }
+}
+
+impl Raft {
+    /// Starts an election at once, without a pre-vote. It deposes a healthy leader.
+    pub(crate) fn campaign(&mut self, host: &mut dyn RaftHost) {
+        let Some(ballot) = self.next_ballot(false, host) else { return };
+        self.observe_term(ballot.term, host);
+        self.elections.candidacy = Some(Campaign { ballot, votes: Vec::new() });
+        self.request_votes(ballot, host);
+        self.grant_vote(ballot, host);
+    }
+
+    /// Enters a term if it is later than the current one.
+    pub(super) fn observe_term(&mut self, term: u64, host: &mut dyn RaftHost) {
+        if term <= self.term() {
+            return;
+        }
+        host.append(self.log.set_vote(term, None));
+        self.following = None;
+        (self.elections.pre_vote, self.elections.candidacy) = (None, None);
+        // A vote in the new term promises that no further entry of an earlier leader is accepted.
+        self.held.clear();
+        self.resign(host);
+    }
+
+    /// Schedules a pre-vote after `delay`, and a random part of half the timeout that keeps candidates apart.
+    pub(super) fn reset_election_timer(&mut self, delay: u64, host: &mut dyn RaftHost) {
+        let jitter = host.random((self.options.timeout / 2).max(1));
+        self.elections.deadline = self.uptime.now().saturating_add(delay).saturating_add(jitter);
+    }
+
+    pub(super) fn tick_follower(&mut self, host: &mut dyn RaftHost) {
+        let now = self.uptime.now();
+        if self.elections.silence(now) >= self.options.timeout {
+            self.following = None;
+        }
+        if now < self.elections.deadline || self.elections.is_syncing() {
+            return;
+        }
+        self.elections.pre_vote = None;
+        // A site that cannot receive the votes would only make better candidates give way.
+        if self.is_connected_to_majority() {
+            self.start_pre_vote(host);
+        }
+    }
+
+    /// Repeats the request for a vote to a site that may have missed it.
+    pub(super) fn repeat_vote_request(&self, to: NodeName, host: &mut dyn RaftHost) {
+        if let Some(campaign) = self.elections.pre_vote.as_ref().or(self.elections.candidacy.as_ref()) {
+            self.send(to, RaftMessage::RequestVote(campaign.ballot), host);
+        }
+    }
+
+    pub(super) fn receive_vote_request(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
+        if !ballot.is_pre_vote {
+            self.observe_term(ballot.term, host);
+        }
+        // A candidate whose log ends earlier may lack a committed entry.
+        let is_up_to_date = ballot.last >= self.log.last();
+        if !is_up_to_date || host.is_loading() {
+            return;
+        }
+        if ballot.is_pre_vote {
+            self.answer_pre_vote(ballot, host);
+            return;
+        }
+        // A voter has one vote in a term.
+        let is_free = self.log.voted_for().is_none_or(|candidate| candidate == ballot.candidate);
+        if ballot.term == self.term() && is_free {
+            self.grant_vote(ballot, host);
+        }
+    }
+
+    /// Sends the granted vote once it is on disk.
+    pub(super) fn send_synced_vote(&mut self, host: &mut dyn RaftHost) {
+        // A voter that forgot its vote in a power cut could vote again.
+        let synced = self.elections.unsynced_vote.take_if(|(_, end)| *end <= host.synced());
+        let Some((ballot, _)) = synced else { return };
+        if ballot.candidate == self.me {
+            self.reset_election_timer(self.options.timeout / 2, host);
+            self.receive_vote(self.me, ballot, None, host);
+        } else {
+            self.reset_election_timer(self.options.timeout, host);
+            let clock = self.log.clock().time(ballot.last.term, host.now());
+            self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock }, host);
+        }
+    }
+
+    pub(super) fn receive_vote(
+        &mut self,
+        voter: Voter,
+        ballot: Ballot,
+        clock: Option<u64>,
+        host: &mut dyn RaftHost,
+    ) {
+        let elections = &mut self.elections;
+        let campaign = if ballot.is_pre_vote { &mut elections.pre_vote } else { &mut elections.candidacy };
+        let Some(campaign) = campaign.as_mut().filter(|campaign| campaign.ballot == ballot) else { return };
+        if self.log.voters().contains(&voter) && !campaign.votes.contains(&voter) {
+            campaign.votes.push(voter);
+        }
+        // The candidate may not have heard the previous leader.
+        if let Some(time) = clock {
+            self.log.clock_mut().observe(ballot.last.term, time, host.now());
+        }
+        // Without its own vote on disk, a site could lead the same term again after a power cut.
+        let has_own_vote = campaign.votes.contains(&self.me);
+        if has_own_vote && is_majority(self.log.voters(), |voter| campaign.votes.contains(voter)) {
+            if ballot.is_pre_vote {
+                self.campaign(host);
+            } else if !host.is_loading() {
+                self.take_office(host);
+            }
+        }
+    }
+
+    /// Asks the voters whether this site could win. A site that cannot win thus deposes no leader.
+    fn start_pre_vote(&mut self, host: &mut dyn RaftHost) {
+        let Some(ballot) = self.next_ballot(true, host) else { return };
+        self.reset_election_timer(self.options.timeout / 2, host);
+        self.elections.pre_vote = Some(Campaign { ballot, votes: Vec::new() });
+        self.request_votes(ballot, host);
+        self.receive_vote(self.me, ballot, None, host);
+    }
+
+    fn answer_pre_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
+        // A leader stays in office while a majority hears it.
+        let is_loyal = self.leader().is_some();
+        if is_loyal || ballot.term <= self.term() || self.elections.is_syncing() {
+            return;
+        }
+        // Of two simultaneous candidates, the lower by position and name gives way, so the vote is not split.
+        let is_ahead = (self.log.last(), self.me) > (ballot.last, ballot.candidate);
+        if !(is_ahead && self.elections.pre_vote.is_some()) {
+            let pause = self.uptime.now().saturating_add(self.options.timeout / 2);
+            self.elections.deadline = self.elections.deadline.max(pause);
+            self.elections.pre_vote = None;
+        }
+        self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock: None }, host);
+    }
+
+    fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
+        host.append(self.log.set_vote(ballot.term, Some(ballot.candidate)));
+        self.elections.pre_vote = None;
+        self.elections.unsynced_vote = Some((ballot, host.sync()));
+    }
+
+    fn request_votes(&self, ballot: Ballot, host: &mut dyn RaftHost) {
+        for voter in self.voters() {
+            self.send(voter.name, RaftMessage::RequestVote(ballot), host);
+        }
+    }
+
+    /// Returns the ballot for the next term, if this site can be a candidate.
+    fn next_ballot(&self, is_pre_vote: bool, host: &dyn RaftHost) -> Option<Ballot> {
+        let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && !host.is_loading();
+        let term = self.term().checked_add(1).filter(|_| can_lead && !self.is_leader())?;
+        Some(Ballot { candidate: self.me, term, last: self.log.last(), is_pre_vote })
+    }
+}

@@ -1,0 +1,144 @@
+//! Heartbeats: every site tells every other one its term, its progress and whom it hears.
+
+use quipu_crdt::NodeName;
+use quipu_store::Voter;
+
+use super::voters::is_majority;
+use super::{Raft, RaftHost};
+use crate::protocol::{RaftHeartbeat, RaftMessage};
+
+impl Raft {
+    /// Notes a new link. Messages on an earlier link to the site may have been lost.
+    pub(crate) fn link(&mut self, name: NodeName, host: &mut dyn RaftHost) {
+        self.contacts.set_linked(name, true);
+        self.send_heartbeat(name, host);
+        self.restart_stream(name, host);
+    }
+
+    pub(crate) fn unlink(&mut self, name: NodeName, host: &mut dyn RaftHost) {
+        self.uptime.advance(host.now());
+        self.contacts.set_linked(name, false);
+        self.lose_leader(name, host);
+    }
+
+    /// Notes a sign of life from a site that sends no heartbeats, because it runs a long script.
+    pub(crate) fn note_alive(&mut self, name: NodeName, host: &mut dyn RaftHost) {
+        self.uptime.advance(host.now());
+        self.contacts.note_alive(name, self.uptime.now());
+        if self.following == Some(name) {
+            self.follow(name, host);
+        }
+    }
+
+    /// Returns the site to send requests to: the leader if messages pass both ways, or else a relay.
+    pub(crate) fn route(&self) -> Option<NodeName> {
+        let is_reachable = |name: &NodeName| {
+            self.is_leader()
+                || self.contacts.reachable(self.uptime.now()).any(|site| site.sender.name == *name)
+        };
+        self.leader().filter(is_reachable).or_else(|| self.relay()).or(self.following)
+    }
+
+    /// Returns a follower that hears the leader, and can pass requests on to it.
+    pub(crate) fn relay(&self) -> Option<NodeName> {
+        let mut sites = self.contacts.reachable(self.uptime.now());
+        let relay = sites.find(|site| self.can_relay(site) && site.leader_clock.is_none())?;
+        Some(relay.sender.name)
+    }
+
+    /// Returns true if another site is the leader, or can pass requests on to it.
+    pub(crate) fn hears_leader(&self, name: NodeName) -> bool {
+        self.contacts
+            .reachable(self.uptime.now())
+            .any(|site| site.sender.name == name && self.can_relay(site))
+    }
+
+    pub(super) fn receive_heartbeat(&mut self, heartbeat: RaftHeartbeat, host: &mut dyn RaftHost) {
+        let RaftHeartbeat { sender, term, leader_clock, applied, .. } = heartbeat;
+        self.observe_term(term, host);
+        let had_leader = self.following.is_some();
+        if term == self.term() && !self.is_leader() {
+            if let Some(time) = leader_clock {
+                self.follow(sender.name, host);
+                if !host.is_loading() {
+                    self.log.clock_mut().observe_heartbeat(term, time, host.now());
+                }
+                if self.me.is_witness && !heartbeat.voters.is_empty() {
+                    self.log.set_applied_voters(&heartbeat.voters);
+                }
+            } else {
+                self.lose_leader(sender.name, host);
+            }
+        }
+        let is_back = self.contacts.note_heartbeat(heartbeat, self.uptime.now());
+        if had_leader != self.following.is_some() {
+            self.send_heartbeats(host);
+        } else if is_back {
+            self.send_heartbeat(sender.name, host);
+        }
+        if is_back {
+            self.repeat_vote_request(sender.name, host);
+        }
+        self.learn_commit(applied);
+        self.advance_commit();
+        self.continue_transfer(host);
+    }
+
+    pub(super) fn send_heartbeats(&self, host: &mut dyn RaftHost) {
+        for name in self.contacts.linked() {
+            self.send_heartbeat(name, host);
+        }
+    }
+
+    pub(super) fn send_heartbeat(&self, to: NodeName, host: &mut dyn RaftHost) {
+        let needs_voters =
+            self.is_leader() && self.contacts.latest(to).is_some_and(|latest| latest.sender.is_witness);
+        let heartbeat = RaftHeartbeat {
+            sender: self.me,
+            term: self.term(),
+            leader_clock: self.is_leader().then(|| host.now().wall.saturating_sub(self.lag())),
+            acknowledged: self.acknowledgements.synced(),
+            applied: self.log.applied(),
+            hears_leader: self.leader().is_some(),
+            hears_receiver: self.contacts.hears(to, self.uptime.now()),
+            may_vote: self.options.may_vote,
+            is_loading: host.is_loading(),
+            voters: if needs_voters { self.voters().to_vec() } else { Vec::new() },
+        };
+        self.send(to, RaftMessage::Heartbeat(heartbeat), host);
+    }
+
+    /// Sends a message if there is a link.
+    pub(super) fn send(&self, to: NodeName, message: RaftMessage<'_>, host: &mut dyn RaftHost) {
+        if self.contacts.is_linked(to) {
+            host.send(to, message);
+        }
+    }
+
+    pub(super) fn is_connected(&self, voter: &Voter) -> bool {
+        *voter == self.me || self.contacts.is_connected(voter, self.uptime.now())
+    }
+
+    pub(super) fn is_connected_to_majority(&self) -> bool {
+        is_majority(self.voters(), |voter| self.is_connected(voter))
+    }
+
+    fn follow(&mut self, leader: NodeName, host: &mut dyn RaftHost) {
+        self.following = Some(leader);
+        self.elections.note_leader(self.log.term(), self.uptime.now());
+        self.reset_election_timer(self.options.timeout, host);
+    }
+
+    /// Notes that a site does not lead. If it did, an election need not wait for a silence.
+    fn lose_leader(&mut self, name: NodeName, host: &mut dyn RaftHost) {
+        if self.following == Some(name) {
+            self.following = None;
+            self.reset_election_timer(0, host);
+        }
+    }
+
+    /// A witness is no relay, because it cannot pass the result back.
+    fn can_relay(&self, site: &RaftHeartbeat) -> bool {
+        site.hears_leader && site.term == self.term() && !site.sender.is_witness
+    }
+}

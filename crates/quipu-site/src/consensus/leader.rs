@@ -1,0 +1,214 @@
+//! A leader's term of office: its beginning, its duties on each tick, its transfer and its end.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quipu_crdt::NodeName;
+use quipu_store::{Position, Voter};
+
+use super::stream::{EntryStream, MAX_OPEN_BYTES};
+use super::voters::{self, Seat};
+use super::{Raft, RaftHost, witness};
+use crate::protocol::{RaftHeartbeat, RaftMessage};
+
+/// The number of timeouts for which a voter is away before it is replaced.
+const REPLACE_AFTER: u64 = 60;
+
+/// The number of timeouts by which a site may be behind, and still become a voter.
+const IN_SYNC_WITHIN: u64 = 3;
+
+/// The state that only a leader has.
+pub(super) struct Leadership {
+    since: u64,
+    /// The number of milliseconds by which the chain's clock is behind this site's.
+    lag: u64,
+    streams: BTreeMap<NodeName, EntryStream>,
+    /// The end of the log at recent ticks, oldest first.
+    history: VecDeque<(u64, Position)>,
+    transfer: Option<LeaderTransfer>,
+}
+
+/// A transfer of the leadership. The leader proposes nothing, so that its successor can catch up.
+struct LeaderTransfer {
+    successor: Voter,
+    deadline: u64,
+    is_sent: bool,
+}
+
+impl Leadership {
+    pub(super) fn stream(&mut self, to: NodeName) -> &mut EntryStream {
+        self.streams.entry(to).or_default()
+    }
+
+    /// Returns the end of the log at `age` before `now`. A site that lacks it is that far behind.
+    fn position_before(&self, age: u64, now: u64) -> Position {
+        let sample = self.history.iter().rfind(|(time, _)| now - time >= age);
+        sample.map(|(_, position)| *position).unwrap_or_default()
+    }
+}
+
+impl Raft {
+    /// Sets the lag of the chain's clock, if this site is the leader.
+    pub(crate) fn set_lag(&mut self, lag: u64) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.lag = lag;
+            let term = self.log.term();
+            self.log.clock_mut().set(term, lag.try_into().unwrap_or(i64::MAX));
+        }
+    }
+
+    /// Begins to transfer the leadership to a voter, or to the most up-to-date one. Returns the successor, or
+    /// `None` if it cannot lead now. If it has not taken over after two timeouts, this site continues.
+    pub(crate) fn transfer(&mut self, to: Option<NodeName>, host: &mut dyn RaftHost) -> Option<NodeName> {
+        self.uptime.advance(host.now());
+        let now = self.uptime.now();
+        let can_lead = |site: &&RaftHeartbeat| {
+            self.voters().contains(&site.sender)
+                && !site.sender.is_witness
+                && site.may_vote
+                && !site.is_loading
+        };
+        let sites = self.contacts.reachable(now).filter(can_lead).map(|site| site.sender);
+        let successor = sites
+            .filter(|site| to.is_none_or(|name| name == site.name))
+            .max_by_key(|site| self.contacts.progress(site))?;
+        let deadline = now.saturating_add(self.options.timeout.saturating_mul(2));
+        self.leadership.as_mut()?.transfer = Some(LeaderTransfer { successor, deadline, is_sent: false });
+        self.continue_transfer(host);
+        Some(successor.name)
+    }
+
+    /// Returns the number of milliseconds by which the leader keeps the chain's clock behind its own.
+    pub(crate) fn lag(&self) -> u64 {
+        self.leadership.as_ref().map_or(0, |leadership| leadership.lag)
+    }
+
+    /// Returns true if this site leads, transfers nothing, and has room for more open entries. The first entry
+    /// of a term must be proposed in any case, because it commits the inherited ones.
+    pub(crate) fn accepts_proposals(&self) -> bool {
+        self.leadership.as_ref().is_some_and(|leadership| leadership.transfer.is_none())
+            && self.open_bytes() < MAX_OPEN_BYTES
+    }
+
+    /// Returns the voters that the leader should propose now, if they differ from the current ones.
+    pub(crate) fn next_voters(&self) -> Option<Vec<Voter>> {
+        if !self.may_change_voters() || !self.accepts_proposals() || !self.members.contains(&self.me.name) {
+            return None;
+        }
+        let now = self.uptime.now();
+        let recent = self.leadership.as_ref()?.position_before(self.timeouts(IN_SYNC_WITHIN), now);
+        let is_in_sync = |site: &RaftHeartbeat| site.applied.term == self.term() && site.applied >= recent;
+        let is_fit = |site: &&RaftHeartbeat| {
+            let is_ready = self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
+            is_ready && site.may_vote && !site.is_loading
+        };
+        let mut spares: Vec<Voter> =
+            self.contacts.reachable(now).filter(is_fit).map(|site| site.sender).collect();
+        spares.retain(|spare| !self.voters().contains(spare));
+        let seats: Vec<Seat> = self.voters().iter().map(|voter| self.seat(*voter)).collect();
+        voters::next(self.me, &seats, &spares)
+    }
+
+    pub(super) fn take_office(&mut self, host: &mut dyn RaftHost) {
+        let since = self.uptime.now();
+        self.elections.note_leader(self.log.term(), since);
+        self.following = None;
+        self.leadership = Some(Leadership {
+            since,
+            lag: 0,
+            streams: BTreeMap::new(),
+            history: VecDeque::new(),
+            transfer: None,
+        });
+        // The chain's clock continues from that of the last entry's leader.
+        self.set_lag(self.log.clock().lag_after(self.log.last().term));
+        self.send_heartbeats(host);
+    }
+
+    /// Ends this site's leadership, if it has one. Its open entries stay, and the next leader may commit them.
+    pub(super) fn resign(&mut self, host: &mut dyn RaftHost) {
+        if self.leadership.take().is_some() {
+            self.elections.note_resignation(self.uptime.now());
+            self.reset_election_timer(self.options.timeout, host);
+            self.send_heartbeats(host);
+        }
+    }
+
+    pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
+        let (now, kept) = (self.uptime.now(), self.timeouts(IN_SYNC_WITHIN));
+        let is_connected = self.is_connected_to_majority();
+        let Some(leadership) = &mut self.leadership else { return };
+        // The voters that still hear an isolated leader would refuse to elect another one.
+        let is_isolated = !is_connected && now - leadership.since >= self.options.timeout;
+        if is_isolated || host.is_loading() {
+            self.resign(host);
+            return;
+        }
+        leadership.history.push_back((now, self.log.last()));
+        while leadership.history.get(1).is_some_and(|(time, _)| now - time >= kept) {
+            leadership.history.pop_front();
+        }
+        leadership.streams.retain(|name, _| self.contacts.is_linked(*name));
+        leadership.transfer.take_if(|transfer| now >= transfer.deadline);
+        // A leader never removes itself from the voters. Its successor does.
+        if !self.options.may_vote && leadership.transfer.is_none() && self.log.applied() == self.log.last() {
+            self.transfer(None, host);
+        }
+        self.probe_followers(host);
+        self.inform_witness(host);
+    }
+
+    /// Tells the successor to start its election, once it has the whole log.
+    pub(super) fn continue_transfer(&mut self, host: &mut dyn RaftHost) {
+        let Some(Leadership { transfer: Some(transfer), .. }) = &mut self.leadership else { return };
+        if !transfer.is_sent && self.contacts.progress(&transfer.successor) >= self.log.last() {
+            transfer.is_sent = true;
+            let successor = transfer.successor.name;
+            self.send(successor, RaftMessage::TimeoutNow(self.term()), host);
+        }
+    }
+
+    /// Sends the witness the leader's position, if open entries cannot be committed without it.
+    pub(super) fn inform_witness(&self, host: &mut dyn RaftHost) {
+        let Some(leadership) = &self.leadership else { return };
+        let overdue = || leadership.position_before(self.options.timeout, self.uptime.now());
+        let keeps_up = |voter: &Voter| {
+            *voter == self.me || self.is_connected(voter) && self.contacts.progress(voter) >= overdue()
+        };
+        let Some(witness) = witness::needed(self.voters(), keeps_up) else { return };
+        // If a power cut took this position from the leader, the witness would refuse every candidate.
+        let position = self.acknowledgements.synced();
+        let is_open = position.term == self.term() && position > self.log.applied();
+        if is_open && position > self.contacts.acknowledged(&witness) {
+            self.send(witness.name, RaftMessage::Witness(position), host);
+        }
+    }
+
+    /// Returns true if any majority of the next voters overlaps any majority that another site may count.
+    pub(super) fn may_change_voters(&self) -> bool {
+        // Majorities overlap only if the lists differ by one voter.
+        let is_only_change = !self.log.is_changing_voters();
+        // An earlier leader's change may be open at other sites. A commit in this term rules it out.
+        let has_committed = self.log.applied().term == self.term();
+        is_only_change && has_committed
+    }
+
+    fn seat(&self, voter: Voter) -> Seat {
+        let absence = if voter == self.me { 0 } else { self.contacts.absence(&voter, self.uptime.now()) };
+        let has_left =
+            self.contacts.latest(voter.name).is_some_and(|site| site.sender != voter || !site.may_vote);
+        Seat {
+            voter,
+            is_connected: self.is_connected(&voter),
+            is_obsolete: has_left || !self.is_member(&voter),
+            is_long_absent: absence >= self.timeouts(REPLACE_AFTER),
+        }
+    }
+
+    fn is_member(&self, site: &Voter) -> bool {
+        self.members.contains(&site.name)
+    }
+
+    const fn timeouts(&self, count: u64) -> u64 {
+        self.options.timeout.saturating_mul(count)
+    }
+}

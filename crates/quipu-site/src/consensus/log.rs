@@ -1,0 +1,274 @@
+//! The persistent state of a voter: its term, its vote and the open entries.
+
+use std::collections::VecDeque;
+use std::collections::vec_deque::Iter;
+
+use quipu_crdt::ReplicaId;
+use quipu_store::{FrameError, Position, Rope, Voter};
+
+use super::clock::ChainClock;
+use super::record::{RaftRecord, RecordBody, RecordOwner};
+
+/// The memory of an entry without its frame, in bytes.
+const ENTRY_OVERHEAD: usize = 128;
+
+/// A frame of the chain that a leader has proposed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RaftEntry {
+    pub(crate) position: Position,
+    pub(crate) previous: Position,
+    /// The chain's clock when the entry was made.
+    pub(crate) time: u64,
+    /// The new voters, if the entry changes them.
+    pub(crate) voters: Option<Vec<Voter>>,
+    pub(crate) frame: Rope,
+}
+
+impl RaftEntry {
+    /// Returns true if the entry can follow its predecessor. A log of such entries is sorted by position.
+    pub(super) fn is_well_formed(&self) -> bool {
+        self.position.index > self.previous.index
+            && self.position.term >= self.previous.term
+            && self.voters.as_ref().is_none_or(|voters| !voters.is_empty())
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.frame.len() + ENTRY_OVERHEAD
+    }
+}
+
+/// The state that the consensus records of a WAL add up to.
+///
+/// A method that changes persistent state returns the record that the caller must append.
+#[derive(Debug, Default)]
+pub struct RaftLog {
+    owner: Option<RecordOwner>,
+    term: u64,
+    voted_for: Option<Voter>,
+    /// The store's latest entry, and the voters after it. The store persists both.
+    applied: Position,
+    applied_voters: Vec<Voter>,
+    /// The entries after `applied`. Each is the predecessor of the next.
+    open: VecDeque<RaftEntry>,
+    open_bytes: usize,
+    /// The open entries that change the voters, by index.
+    voter_changes: Vec<(u64, Vec<Voter>)>,
+    /// The index up to which the open entries are known to be committed.
+    commit_index: u64,
+    /// The position that a witness stores instead of entries.
+    witnessed: Position,
+    clock: ChainClock,
+}
+
+impl RaftLog {
+    /// Adds the next record of the WAL. `applied` is the store's latest entry at that point of the replay.
+    pub fn replay(&mut self, record: &[u8], applied: Position) -> Result<(), FrameError> {
+        let (RaftRecord { owner, lag, body }, frame) = RaftRecord::decode(record)?;
+        self.claim(owner);
+        match body {
+            RecordBody::Vote { term, voted_for } => (self.term, self.voted_for) = (term, voted_for),
+            RecordBody::Witnessed(position) => self.witnessed = position,
+            RecordBody::Entry { position, previous, time, voters } => {
+                let entry = RaftEntry { position, previous, time, voters, frame: frame.into() };
+                if !entry.is_well_formed() {
+                    return Err(FrameError::Malformed { at: 0 });
+                }
+                // A checkpoint repeats entries, and a snapshot can be ahead of the records that follow it.
+                if position.index > applied.index && !self.contains(position) {
+                    self.push(entry);
+                }
+            }
+        }
+        if let Some((term, lag)) = lag {
+            self.clock.set(term, lag);
+        }
+        self.remove_up_to(applied.index);
+        Ok(())
+    }
+
+    /// Returns records that replace all earlier ones. They must be on disk before those are deleted.
+    pub fn checkpoint(&self) -> Vec<Rope> {
+        if self.owner.is_none() {
+            return Vec::new();
+        }
+        let mut records = vec![self.vote_record()];
+        if self.witnessed != Position::default() {
+            records.push(self.record(RecordBody::Witnessed(self.witnessed)));
+        }
+        records.extend(self.open.iter().map(|entry| self.entry_record(entry)));
+        records
+    }
+
+    /// Returns the chain of the latest record.
+    pub fn chain(&self) -> Option<ReplicaId> {
+        self.owner.map(|owner| owner.chain)
+    }
+
+    /// Ends the replay, and joins the open entries to the store's latest one.
+    pub(super) fn resume(&mut self, chain: ReplicaId, directory: u64, applied: Position, voters: Vec<Voter>) {
+        self.claim(RecordOwner { chain, directory });
+        self.applied_voters = voters;
+        self.set_applied(applied);
+    }
+
+    #[must_use]
+    pub(super) fn set_vote(&mut self, term: u64, voted_for: Option<Voter>) -> Rope {
+        (self.term, self.voted_for) = (term, voted_for);
+        self.vote_record()
+    }
+
+    #[must_use]
+    pub(super) fn set_witnessed(&mut self, position: Position) -> Rope {
+        self.witnessed = position;
+        self.record(RecordBody::Witnessed(position))
+    }
+
+    /// Appends a new entry after its predecessor, which the log must contain.
+    #[must_use]
+    pub(super) fn append(&mut self, entry: RaftEntry) -> Rope {
+        let record = self.entry_record(&entry);
+        self.push(entry);
+        record
+    }
+
+    /// Notes that the log is committed up to one of its entries.
+    pub(super) fn commit(&mut self, position: Position) {
+        self.commit_index = self.commit_index.max(position.index);
+    }
+
+    /// Removes the entries up to a committed one, and all entries that conflict with it.
+    pub(super) fn set_applied(&mut self, applied: Position) {
+        self.applied = applied;
+        self.remove_up_to(applied.index);
+        // Entries that do not descend from a committed one can never be committed.
+        if self.open.front().is_some_and(|next| next.previous != applied) {
+            self.remove_after(0);
+        }
+        self.commit(applied);
+    }
+
+    pub(super) fn set_applied_voters(&mut self, voters: &[Voter]) {
+        voters.clone_into(&mut self.applied_voters);
+    }
+
+    pub(super) const fn clock_mut(&mut self) -> &mut ChainClock {
+        &mut self.clock
+    }
+
+    pub(super) const fn clock(&self) -> &ChainClock {
+        &self.clock
+    }
+
+    pub(super) const fn term(&self) -> u64 {
+        self.term
+    }
+
+    pub(super) const fn voted_for(&self) -> Option<Voter> {
+        self.voted_for
+    }
+
+    pub(super) const fn applied(&self) -> Position {
+        self.applied
+    }
+
+    pub(super) const fn commit_index(&self) -> u64 {
+        self.commit_index
+    }
+
+    pub(super) const fn open_bytes(&self) -> usize {
+        self.open_bytes
+    }
+
+    /// Returns the end of the log, which elections compare.
+    pub(super) fn last(&self) -> Position {
+        self.open.back().map_or(self.applied.max(self.witnessed), |entry| entry.position)
+    }
+
+    /// Returns true if a position is that of an open entry, or of the latest applied one.
+    pub(super) fn contains(&self, position: Position) -> bool {
+        position == self.applied || self.latest_implied_by(position) == Some(position)
+    }
+
+    /// Returns the latest open entry that every log with an entry at `position` has: one of the same term, and
+    /// no later. The entries of a term come from one leader, which only appends.
+    pub(super) fn latest_implied_by(&self, position: Position) -> Option<Position> {
+        let count = self.open.partition_point(|entry| entry.position <= position);
+        let latest = self.open.get(count.checked_sub(1)?)?.position;
+        (latest.term == position.term).then_some(latest)
+    }
+
+    /// Returns the open entries after an index.
+    pub(super) fn after(&self, index: u64) -> Iter<'_, RaftEntry> {
+        self.open.range(self.open.partition_point(|entry| entry.position.index <= index)..)
+    }
+
+    /// Returns the latest voters, whether their entry is committed or not.
+    pub(super) fn voters(&self) -> &[Voter] {
+        self.voters_at(u64::MAX)
+    }
+
+    /// Returns the voters that commit the open entry with an index.
+    pub(super) fn voters_at(&self, index: u64) -> &[Voter] {
+        let change = self.voter_changes.iter().rfind(|(at, _)| *at <= index);
+        change.map_or(&self.applied_voters, |(_, voters)| voters)
+    }
+
+    pub(super) const fn is_changing_voters(&self) -> bool {
+        !self.voter_changes.is_empty()
+    }
+
+    /// Forgets the state of another chain, or of the directory that this one is a copy of.
+    fn claim(&mut self, owner: RecordOwner) {
+        if self.owner != Some(owner) {
+            *self = Self { owner: Some(owner), ..Self::default() };
+        }
+    }
+
+    fn push(&mut self, entry: RaftEntry) {
+        // The entries after the predecessor are those of a deposed leader.
+        self.remove_after(entry.previous.index);
+        // Only in a replay: the predecessor arrived as a committed frame, and replaced the open entries.
+        if self.open.back().is_some_and(|last| last.position != entry.previous) {
+            self.remove_after(0);
+        }
+        self.voter_changes.extend(entry.voters.clone().map(|voters| (entry.position.index, voters)));
+        self.open_bytes += entry.bytes();
+        self.open.push_back(entry);
+    }
+
+    fn remove_up_to(&mut self, index: u64) {
+        while let Some(entry) = self.open.pop_front_if(|entry| entry.position.index <= index) {
+            self.open_bytes -= entry.bytes();
+        }
+        self.voter_changes.retain(|(at, _)| *at > index);
+    }
+
+    fn remove_after(&mut self, index: u64) {
+        while let Some(entry) = self.open.pop_back_if(|entry| entry.position.index > index) {
+            self.open_bytes -= entry.bytes();
+        }
+        self.voter_changes.retain(|(at, _)| *at <= index);
+    }
+
+    fn vote_record(&self) -> Rope {
+        self.record(RecordBody::Vote { term: self.term, voted_for: self.voted_for })
+    }
+
+    fn entry_record(&self, entry: &RaftEntry) -> Rope {
+        let RaftEntry { position, previous, time, .. } = *entry;
+        let mut record =
+            self.record(RecordBody::Entry { position, previous, time, voters: entry.voters.clone() });
+        record.append(&entry.frame);
+        record
+    }
+
+    /// Encodes a record. The clock has no records of its own, so that an idle cluster writes nothing.
+    fn record(&self, body: RecordBody) -> Rope {
+        let term = match body {
+            RecordBody::Entry { position, .. } => position.term,
+            _ => self.last().term,
+        };
+        let lag = self.clock.lag(term).map(|lag| (term, lag));
+        self.owner.map(|owner| RaftRecord { owner, lag, body }.encode()).unwrap_or_default()
+    }
+}

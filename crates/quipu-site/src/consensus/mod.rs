@@ -1,0 +1,239 @@
+//! Consensus for an elected home: Raft, as in Ongaro's dissertation, for the few entries that are still open.
+//!
+//! A committed entry is an ordinary frame, so replication, snapshots and compaction of the committed log are
+//! those of the site. This module differs from Raft in four more ways:
+//!
+//! - **Indexes grow, but are not consecutive.** An entry names the position of its predecessor.
+//! - **A voter accepts an entry only with its causal past**, the plain writes that the leader had seen.
+//! - **Any voter commits.** Acknowledgements go to all voters, which saves a follower one message delay.
+//! - **A witness votes without a log.** It stores one position.
+//!
+//! | file | content |
+//! |---|---|
+//! | `host.rs` | the disk, links and clocks that [`Raft`] is given |
+//! | `log.rs`, `record.rs` | the persistent state, and its records in the WAL |
+//! | `contacts.rs`, `heartbeat.rs` | the state of the other sites, and the detection of failures |
+//! | `election.rs` | pre-votes and votes |
+//! | `leader.rs` | a leader's term of office, and its transfer |
+//! | `replication.rs`, `stream.rs`, `commit.rs` | the way of an entry from its proposal to its commit |
+//! | `voters.rs`, `witness.rs` | the choice of voters, and the use of a witness |
+//! | `clock.rs` | the chain's clock across leaders, and the time of timeouts |
+//!
+//! `docs/internals/failover-design.md` has the reasons.
+//!
+//! Imports: `protocol`.
+
+mod clock;
+mod commit;
+mod contacts;
+mod election;
+mod heartbeat;
+mod host;
+mod leader;
+mod log;
+mod record;
+mod replication;
+mod stream;
+mod voters;
+mod witness;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Position, Rope, Voter};
+
+use crate::protocol::RaftMessage;
+use clock::Uptime;
+use commit::Acknowledgements;
+use contacts::Contacts;
+use election::Elections;
+pub(crate) use host::RaftHost;
+use leader::Leadership;
+pub(crate) use log::RaftEntry;
+pub use log::RaftLog;
+use stream::HeldEntries;
+
+/// The settings of one site.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RaftOptions {
+    /// The election timeout in milliseconds. All other timeouts are multiples of it.
+    pub(crate) timeout: u64,
+    /// False if the leader must not choose this site as a voter.
+    pub(crate) may_vote: bool,
+}
+
+/// One site's part in the consensus on a chain. Sites without a vote have one too, to know the leader.
+pub(crate) struct Raft {
+    me: Voter,
+    options: RaftOptions,
+    log: RaftLog,
+    uptime: Uptime,
+    contacts: Contacts,
+    /// The members of the cluster at the latest tick.
+    members: Vec<NodeName>,
+    elections: Elections,
+    /// The other site that leads the current term, while it is heard.
+    following: Option<NodeName>,
+    leadership: Option<Leadership>,
+    held: HeldEntries,
+    acknowledgements: Acknowledgements,
+}
+
+/// The state of the consensus at one site, for operators.
+#[derive(Clone, Debug)]
+pub(crate) struct RaftStatus {
+    pub(crate) leader: Option<NodeName>,
+    pub(crate) term: u64,
+    pub(crate) voters: Vec<Voter>,
+    /// The number of voters that this site is connected to in both directions, including itself.
+    pub(crate) connected_voters: usize,
+    pub(crate) open_entries: usize,
+    pub(crate) open_bytes: usize,
+    /// The size of the received entries that wait for their predecessor or their causal past.
+    pub(crate) held_bytes: usize,
+    /// The number of terms whose leader this site has heard, or has been, since its start.
+    pub(crate) elections: u64,
+    /// The time since a leader was last heard, in milliseconds.
+    pub(crate) silence: u64,
+}
+
+impl Raft {
+    /// Continues from `log`, unless that belongs to another chain or directory. `applied` is the store's latest
+    /// entry, and `voters` are those after it.
+    pub(crate) fn new(
+        chain: ReplicaId,
+        me: Voter,
+        options: RaftOptions,
+        mut log: RaftLog,
+        applied: Position,
+        voters: Vec<Voter>,
+        host: &mut dyn RaftHost,
+    ) -> Self {
+        log.resume(chain, me.directory, applied, voters);
+        let mut raft = Self {
+            me,
+            options,
+            log,
+            uptime: Uptime::new(host.now(), options.timeout),
+            contacts: Contacts::new(options.timeout),
+            members: Vec::new(),
+            elections: Elections::default(),
+            following: None,
+            leadership: None,
+            held: HeldEntries::default(),
+            acknowledgements: Acknowledgements::default(),
+        };
+        raft.observe_term(applied.term, host);
+        raft.reset_election_timer(options.timeout, host);
+        if raft.log.last() > applied {
+            // The replayed records may have been written, but not synced.
+            raft.acknowledge_after_sync(host);
+        }
+        raft
+    }
+
+    /// Advances the timeouts and sends heartbeats. Must be called every 100 ms.
+    pub(crate) fn tick(&mut self, members: &[NodeName], host: &mut dyn RaftHost) {
+        self.uptime.advance(host.now());
+        members.clone_into(&mut self.members);
+        self.contacts.prune(self.log.voters());
+        self.poll(host);
+        if self.is_leader() {
+            self.tick_leader(host);
+        } else {
+            self.tick_follower(host);
+        }
+        self.send_heartbeats(host);
+    }
+
+    /// Handles a message from a linked site.
+    pub(crate) fn receive(&mut self, from: NodeName, message: RaftMessage<'_>, host: &mut dyn RaftHost) {
+        self.uptime.advance(host.now());
+        match message {
+            RaftMessage::Heartbeat(heartbeat) if heartbeat.sender.name == from => {
+                self.receive_heartbeat(heartbeat, host);
+            }
+            RaftMessage::Append(append) => self.receive_append(from, append, host),
+            RaftMessage::Reject { term, round, last } => self.receive_reject(from, term, round, last, host),
+            RaftMessage::RequestVote(ballot) if ballot.candidate.name == from => {
+                self.receive_vote_request(ballot, host);
+            }
+            RaftMessage::Vote { voter, ballot, clock } if voter.name == from => {
+                self.receive_vote(voter, ballot, clock, host);
+            }
+            RaftMessage::TimeoutNow(term) if term == self.term() => self.campaign(host),
+            RaftMessage::Witness(position) => self.receive_position(position, host),
+            _ => {}
+        }
+        self.poll(host);
+    }
+
+    /// Continues what has waited for a sync or for frames.
+    pub(crate) fn poll(&mut self, host: &mut dyn RaftHost) {
+        if self.needs_poll() {
+            self.accept_held(host);
+            self.send_synced_vote(host);
+            self.send_synced_acknowledgement(host);
+        }
+    }
+
+    /// Returns true while something waits for a sync or for frames.
+    #[inline]
+    pub(crate) fn needs_poll(&self) -> bool {
+        !self.held.is_empty() || self.elections.is_syncing() || self.acknowledgements.is_syncing()
+    }
+
+    pub(crate) const fn is_leader(&self) -> bool {
+        self.leadership.is_some()
+    }
+
+    pub(crate) const fn term(&self) -> u64 {
+        self.log.term()
+    }
+
+    /// Returns the leader, if it is this site or this site hears it.
+    pub(crate) fn leader(&self) -> Option<NodeName> {
+        if self.is_leader() { Some(self.me.name) } else { self.following }
+    }
+
+    /// Returns the voters. A change counts from its proposal on.
+    pub(crate) fn voters(&self) -> &[Voter] {
+        self.log.voters()
+    }
+
+    /// Returns the position of the last entry, whether it is open or applied.
+    pub(crate) fn position(&self) -> Position {
+        self.log.last()
+    }
+
+    /// Returns the entries that are accepted and not yet applied, oldest first.
+    pub(crate) fn open(&self) -> impl ExactSizeIterator<Item = &RaftEntry> {
+        self.log.after(0)
+    }
+
+    pub(crate) const fn open_bytes(&self) -> usize {
+        self.log.open_bytes()
+    }
+
+    /// Returns records that replace all earlier ones. See [`RaftLog::checkpoint`].
+    pub(crate) fn checkpoint(&self) -> Vec<Rope> {
+        self.log.checkpoint()
+    }
+
+    /// Returns the persistent state, from which [`Raft::new`] can continue.
+    pub(crate) fn into_log(self) -> RaftLog {
+        self.log
+    }
+
+    pub(crate) fn status(&self) -> RaftStatus {
+        RaftStatus {
+            leader: self.leader(),
+            term: self.term(),
+            voters: self.voters().to_vec(),
+            connected_voters: self.voters().iter().filter(|voter| self.is_connected(voter)).count(),
+            open_entries: self.open().len(),
+            open_bytes: self.open_bytes(),
+            held_bytes: self.held.bytes(),
+            elections: self.elections.leaders_seen(),
+            silence: if self.is_leader() { 0 } else { self.elections.silence(self.uptime.now()) },
+        }
+    }
+}

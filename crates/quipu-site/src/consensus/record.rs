@@ -1,0 +1,44 @@
+//! The records of the consensus in the WAL. Since format 6.
+
+use quipu_crdt::ReplicaId;
+use quipu_store::{FrameError, Position, Rope, Voter};
+use serde::{Deserialize, Serialize};
+
+/// A change of the persistent state.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RaftRecord {
+    pub(super) owner: RecordOwner,
+    /// A term, and the number of milliseconds by which its leader's clock is at most behind this site's.
+    pub(super) lag: Option<(u64, i64)>,
+    pub(super) body: RecordBody,
+}
+
+/// The chain and the data directory for which a record was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RecordOwner {
+    pub(super) chain: ReplicaId,
+    pub(super) directory: u64,
+}
+
+/// The content of a record. New kinds are added at the end, because the position is their number.
+#[derive(Serialize, Deserialize)]
+pub(super) enum RecordBody {
+    /// The current term, and the vote in it.
+    Vote { term: u64, voted_for: Option<Voter> },
+    /// An accepted entry. Its frame follows the record.
+    Entry { position: Position, previous: Position, time: u64, voters: Option<Vec<Voter>> },
+    /// The position that a witness has acknowledged.
+    Witnessed(Position),
+}
+
+impl RaftRecord {
+    /// Returns a record and the bytes after it.
+    pub(super) fn decode(bytes: &[u8]) -> Result<(Self, &[u8]), FrameError> {
+        postcard::take_from_bytes(bytes).map_err(|_| FrameError::Malformed { at: 0 })
+    }
+
+    pub(super) fn encode(&self) -> Rope {
+        let bytes = postcard::to_extend(self, Vec::with_capacity(128));
+        bytes.expect("a record has no part that cannot be encoded").into()
+    }
+}

@@ -1,0 +1,192 @@
+//! The way of an entry: the leader proposes it, the voters accept and acknowledge it, and each one commits it.
+
+use quipu_crdt::NodeName;
+use quipu_store::{Position, Voter};
+
+use super::commit::is_committed;
+use super::voters::is_single_change;
+use super::{Raft, RaftEntry, RaftHost, witness};
+use crate::protocol::{Append, RaftMessage};
+
+impl Raft {
+    /// Appends an entry to the leader's log. Returns false, and resigns, if it cannot follow the last one.
+    pub(crate) fn propose(&mut self, entry: RaftEntry, host: &mut dyn RaftHost) -> bool {
+        let follows = entry.previous == self.log.last() && entry.position.term == self.term();
+        let is_safe = entry.voters.as_ref().is_none_or(|new| {
+            self.may_change_voters() && is_single_change(self.voters(), new) && new.contains(&self.me)
+        });
+        if !(self.is_leader() && follows && is_safe && entry.is_well_formed()) {
+            self.resign(host);
+            return false;
+        }
+        host.append(self.log.append(entry));
+        self.acknowledge_after_sync(host);
+        for follower in self.followers() {
+            host.wake(follower.name);
+        }
+        true
+    }
+
+    /// Sends a follower its next entries, until they exceed `room` bytes.
+    pub(crate) fn send_entries(&mut self, to: NodeName, mut room: usize, host: &mut dyn RaftHost) {
+        let is_follower = self.followers().any(|follower| follower.name == to);
+        let Some(leadership) = self.leadership.as_mut().filter(|_| is_follower && room > 0) else { return };
+        let stream = leadership.stream(to);
+        while room > 0
+            && let Some(append) = stream.next(&self.log, &mut room)
+        {
+            host.send(to, RaftMessage::Append(append));
+        }
+        if stream.has_more(&self.log) {
+            host.wake(to);
+        }
+    }
+
+    /// Notes the store's latest entry, and the voters after it. The entry may have come from
+    /// [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
+    pub(crate) fn note_applied(&mut self, position: Position, voters: &[Voter], host: &mut dyn RaftHost) {
+        if position.index <= self.log.applied().index {
+            return;
+        }
+        // Only a later leader can have committed an entry that this one lacks.
+        if !self.log.contains(position) {
+            self.resign(host);
+        }
+        self.log.set_applied(position);
+        self.log.set_applied_voters(voters);
+        self.observe_term(position.term, host);
+        self.poll(host);
+    }
+
+    /// Returns the next entry to apply. It stays the same until [`note_applied`](Self::note_applied).
+    pub(crate) fn next_committed(&self) -> Option<&RaftEntry> {
+        self.open().next().filter(|entry| entry.position.index <= self.log.commit_index())
+    }
+
+    /// Sends a site all open entries again, if this site leads.
+    pub(super) fn restart_stream(&mut self, to: NodeName, host: &mut dyn RaftHost) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.stream(to).rewind(Position::default());
+            host.wake(to);
+        }
+    }
+
+    /// Asks the followers that are behind whether they have lost entries.
+    pub(super) fn probe_followers(&mut self, host: &mut dyn RaftHost) {
+        let is_behind =
+            |voter: &Voter| self.open().len() > 0 && self.contacts.progress(voter) < self.log.last();
+        let behind: Vec<Voter> = self.followers().filter(is_behind).collect();
+        let Some(leadership) = &mut self.leadership else { return };
+        for follower in behind {
+            leadership.stream(follower.name).request_probe();
+            host.wake(follower.name);
+        }
+    }
+
+    pub(super) fn receive_reject(
+        &mut self,
+        from: NodeName,
+        term: u64,
+        round: u64,
+        last: Position,
+        host: &mut dyn RaftHost,
+    ) {
+        let Some(leadership) = self.leadership.as_mut().filter(|_| term == self.log.term()) else { return };
+        let stream = leadership.stream(from);
+        if round == stream.round() {
+            stream.rewind(self.log.latest_implied_by(last).unwrap_or_default());
+            host.wake(from);
+        }
+    }
+
+    pub(super) fn receive_append(&mut self, from: NodeName, append: Append<'_>, host: &mut dyn RaftHost) {
+        let Append { term, round, committed, previous, .. } = append;
+        self.observe_term(term, host);
+        // This site may have voted in a later term for a site that lacks these entries.
+        let is_current = term == self.term();
+        if !is_current || self.is_leader() || self.me.is_witness {
+            return;
+        }
+        let is_probe = append.entries.is_empty();
+        self.held.extend(append);
+        self.accept_held(host);
+        self.learn_commit(committed);
+        if is_probe && self.held.has_lost(previous, &self.log) {
+            self.send(from, RaftMessage::Reject { term, round, last: self.log.last() }, host);
+        }
+    }
+
+    /// Stores a position from the leader, if this site is a witness.
+    pub(super) fn receive_position(&mut self, position: Position, host: &mut dyn RaftHost) {
+        self.observe_term(position.term, host);
+        if self.me.is_witness && witness::accepts(&self.log, position) && !host.is_loading() {
+            host.append(self.log.set_witnessed(position));
+            self.acknowledge_after_sync(host);
+        }
+    }
+
+    /// Moves the held entries to the log, as far as their predecessors and their causal past have arrived.
+    pub(super) fn accept_held(&mut self, host: &mut dyn RaftHost) {
+        if self.held.is_empty() || host.is_loading() {
+            return;
+        }
+        let before = self.log.last();
+        // No site could apply a committed entry whose causal past was lost with the leader.
+        while let Some(entry) = self.held.take_next(&self.log, |entry| host.has_past(entry)) {
+            self.log.clock_mut().observe(entry.position.term, entry.time, host.now());
+            host.append(self.log.append(entry));
+        }
+        if self.log.last() != before {
+            self.acknowledge_after_sync(host);
+            self.advance_commit();
+        }
+    }
+
+    /// Acknowledges the end of the log once it is on disk.
+    pub(super) fn acknowledge_after_sync(&mut self, host: &mut dyn RaftHost) {
+        let last = self.log.last();
+        // An entry of an earlier term can be replaced although a majority has it (figure 8 of the Raft paper).
+        if last.term == self.term() {
+            self.acknowledgements.push(last, host.sync());
+        }
+    }
+
+    pub(super) fn send_synced_acknowledgement(&mut self, host: &mut dyn RaftHost) {
+        if !self.acknowledgements.note_synced(host.synced()) {
+            return;
+        }
+        if self.me.is_witness {
+            self.send_heartbeats(host);
+        } else {
+            self.followers().for_each(|voter| self.send_heartbeat(voter.name, host));
+        }
+        self.advance_commit();
+        self.inform_witness(host);
+    }
+
+    /// Notes an entry that another site has applied.
+    pub(super) fn learn_commit(&mut self, committed: Position) {
+        if let Some(position) = self.log.latest_implied_by(committed) {
+            self.log.commit(position);
+        }
+    }
+
+    /// Commits the latest entry that a majority has acknowledged.
+    pub(super) fn advance_commit(&mut self) {
+        let own = self.acknowledgements.synced();
+        let acknowledged =
+            |voter: &Voter| if *voter == self.me { own } else { self.contacts.acknowledged(voter) };
+        let positions = self.contacts.heartbeats().map(|site| site.acknowledged).chain([own]);
+        let entries = positions.filter_map(|position| self.log.latest_implied_by(position));
+        if let Some(position) =
+            entries.filter(|position| is_committed(&self.log, *position, acknowledged)).max()
+        {
+            self.log.commit(position);
+        }
+    }
+
+    /// Returns the other linked voters that keep a log.
+    fn followers(&self) -> impl Iterator<Item = Voter> {
+        self.voters().iter().copied().filter(|voter| !voter.is_witness && self.contacts.is_linked(voter.name))
+    }
+}

@@ -1,0 +1,65 @@
+//! Majorities, and the leader's choice of voters.
+//!
+//! There are three voters, or five if there are five sites for that. A witness only fills in for a third site.
+//! Each change adds or removes one voter. A replacement removes first, so that an absent voter does not make
+//! the majority larger.
+
+use quipu_store::Voter;
+
+/// A voter, as the leader sees it.
+#[derive(Clone, Copy)]
+pub(super) struct Seat {
+    pub(super) voter: Voter,
+    pub(super) is_connected: bool,
+    /// True if the site was forgotten, has another directory now, or no longer wants to vote.
+    pub(super) is_obsolete: bool,
+    pub(super) is_long_absent: bool,
+}
+
+/// Returns true if more than half of the voters meet a condition.
+pub(super) fn is_majority(voters: &[Voter], condition: impl Fn(&Voter) -> bool) -> bool {
+    2 * voters.iter().filter(|voter| condition(voter)).count() > voters.len()
+}
+
+/// Returns true if two lists differ by at most one voter.
+pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
+    let missing = |from: &[Voter], to: &[Voter]| from.iter().filter(|voter| !to.contains(voter)).count();
+    missing(old, new) + missing(new, old) <= 1
+}
+
+/// Returns the voters after the next change, if one is due. `spares` are the other sites that could vote now.
+pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Vec<Voter>> {
+    let voters: Vec<Voter> = seats.iter().map(|seat| seat.voter).collect();
+    let sites = voters.iter().chain(spares).filter(|site| !site.is_witness).count();
+    let wanted = if sites >= 5 { 5 } else { 3 };
+
+    // The new voters commit the change, so a majority of them must be connected.
+    let is_connected = |voter: &Voter| seats.iter().any(|seat| seat.voter == *voter && seat.is_connected);
+    let remove = |is_due: &dyn Fn(&Seat, &[Voter]) -> bool| {
+        seats.iter().rev().filter(|seat| seat.voter != leader).find_map(|seat| {
+            let rest: Vec<Voter> = voters.iter().copied().filter(|voter| *voter != seat.voter).collect();
+            (is_due(seat, &rest) && is_majority(&rest, is_connected)).then_some(rest)
+        })
+    };
+    let add = || {
+        let spare = best_spare(&voters, spares).filter(|_| voters.len() < wanted)?;
+        Some([&voters[..], &[spare]].concat())
+    };
+    let has_full_spare = spares.iter().any(|spare| !spare.is_witness);
+    let is_surplus = voters.len() > wanted;
+
+    remove(&|seat, _| seat.is_obsolete)
+        .or_else(add)
+        .or_else(|| remove(&|seat, rest| seat.is_long_absent && best_spare(rest, spares).is_some()))
+        .or_else(|| remove(&|seat, _| seat.voter.is_witness && has_full_spare))
+        .or_else(|| remove(&|seat, _| is_surplus && (seat.voter.is_witness || !seat.is_connected)))
+        .or_else(|| remove(&|_, _| is_surplus))
+}
+
+/// Returns the spare to add to some voters: a full site, or else a witness to make them three.
+fn best_spare(voters: &[Voter], spares: &[Voter]) -> Option<Voter> {
+    let needs_witness = voters.len() < 3 && voters.iter().all(|voter| !voter.is_witness);
+    let is_new = |spare: &&Voter| voters.iter().all(|voter| voter.name != spare.name);
+    let best = spares.iter().filter(is_new).min_by_key(|spare| spare.is_witness)?;
+    (!best.is_witness || needs_witness).then_some(*best)
+}

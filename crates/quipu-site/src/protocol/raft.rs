@@ -1,0 +1,104 @@
+//! The messages with which sites elect a leader, and commit its entries. Since format 6.
+
+use quipu_store::{Position, Voter};
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+/// A message of the consensus protocol. New kinds are added at the end, because the position is their number.
+///
+/// Any message may be lost. Entries travel with the data, so the other kinds can overtake them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum RaftMessage<'a> {
+    /// The sender's state, on each tick and whenever it has more entries on disk.
+    Heartbeat(RaftHeartbeat),
+    /// Entries from the leader.
+    Append(#[serde(borrow)] Append<'a>),
+    /// The answer to an [`Append`] without entries, if earlier entries were lost. The leader sends them again.
+    Reject {
+        /// The term of the rejected message.
+        term: u64,
+        /// The round of the rejected message.
+        round: u64,
+        /// The end of the sender's log.
+        last: Position,
+    },
+    /// A candidate asks for a vote. A refusal is not answered.
+    RequestVote(Ballot),
+    /// A granted vote. Unless it is a pre-vote, it is on the sender's disk.
+    Vote {
+        /// The sender.
+        voter: Voter,
+        /// The ballot of the request.
+        ballot: Ballot,
+        /// A lower bound of the clock of the leader that made the candidate's last entry.
+        clock: Option<u64>,
+    },
+    /// The leader of this term transfers its leadership: the receiver starts an election without a pre-vote.
+    TimeoutNow(u64),
+    /// The leader has its log on disk up to this position. A witness stores the position instead of the entries.
+    Witness(Position),
+}
+
+impl RaftMessage<'_> {
+    /// Returns true if the message travels with the data. All others travel with heartbeats.
+    pub const fn is_entries(&self) -> bool {
+        matches!(self, Self::Append(_))
+    }
+}
+
+/// The state of a site, for another one.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct RaftHeartbeat {
+    pub(crate) sender: Voter,
+    pub(crate) term: u64,
+    /// The chain's clock, if the sender is the leader of the term.
+    pub(crate) leader_clock: Option<u64>,
+    /// The latest entry that the sender accepted in that entry's own term, and has on disk.
+    pub(crate) acknowledged: Position,
+    /// The latest entry that the sender has applied, which is therefore committed.
+    pub(crate) applied: Position,
+    pub(crate) hears_leader: bool,
+    pub(crate) hears_receiver: bool,
+    pub(crate) may_vote: bool,
+    pub(crate) is_loading: bool,
+    /// The voters, from a leader to a witness. Otherwise empty.
+    pub(crate) voters: Vec<Voter>,
+}
+
+/// Consecutive entries of the leader's log. Without entries, it asks whether `previous` has arrived.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Append<'a> {
+    pub(crate) term: u64,
+    /// The number of rejections that the leader has acted on. Each one makes those of earlier rounds obsolete.
+    pub(crate) round: u64,
+    /// The latest entry that the leader has applied. Entries up to it arrive as ordinary frames.
+    pub(crate) committed: Position,
+    /// The predecessor of the first entry.
+    pub(crate) previous: Position,
+    #[serde(borrow)]
+    pub(crate) entries: Vec<AppendedEntry<'a>>,
+}
+
+/// An entry in an [`Append`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct AppendedEntry<'a> {
+    pub(crate) position: Position,
+    pub(crate) time: u64,
+    pub(crate) voters: Option<Vec<Voter>>,
+    #[serde(borrow)]
+    pub(crate) frame: &'a Bytes,
+}
+
+/// The subject of a vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ballot {
+    /// The site that wants to lead.
+    pub candidate: Voter,
+    /// The term that the candidate wants to lead.
+    pub term: u64,
+    /// The end of the candidate's log. A vote repeats it, because a power cut can shorten that log.
+    pub last: Position,
+    /// True if the candidate only asks whether it could win. That changes no term and no vote.
+    pub is_pre_vote: bool,
+}
