@@ -3,7 +3,7 @@
 use clap::Args;
 use quipu_harness::cause::judge;
 use quipu_harness::check::Checked;
-use quipu_harness::history::{NemesisKind, Options, Run};
+use quipu_harness::history::{NemesisKind, Options, Run, ScriptedFault};
 use quipu_harness::report::store::RunFolder;
 use quipu_harness::world::servers::{Address, ServerConfig, ServerError, ServerWorld, Start, serves};
 
@@ -27,6 +27,12 @@ pub(crate) struct ServerFlags {
     /// for the first). `quipu serve` reads them itself.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["bin", "redis"])]
     start: Option<String>,
+    /// Inject these faults instead of random ones, separated by commas: SECONDS:KIND:NODE, or SECONDS:heal
+    ///
+    /// The kinds are kill, restart, pause, resume, isolate, block-inbound and block-outbound. A fault lasts until a later
+    /// one ends it, also beyond the load. The results give the longest outage at the other servers.
+    #[arg(long, value_name = "FAULT", value_delimiter = ',', conflicts_with = "nemesis")]
+    faults: Vec<ScriptedFault>,
 }
 
 impl ServerFlags {
@@ -80,15 +86,31 @@ impl ServerFlags {
         Ok(())
     }
 
+    /// Adds the scripted faults to the options.
+    pub(crate) fn schedule_faults(&self, options: &mut Options) -> Result<(), Exit> {
+        if self.start.is_none() && !self.faults.is_empty() {
+            return Err(Exit::usage(
+                "--faults requires --start: the test controls only servers that it starts",
+            ));
+        }
+        options.faults = ScriptedFault::schedule(&self.faults, options).map_err(Exit::usage)?;
+        Ok(())
+    }
+
     /// A short name for the servers.
     pub(crate) fn label(&self) -> Option<String> {
         let addresses: Vec<String> = self.redis.iter().map(ToString::to_string).collect();
         self.start.clone().or_else(|| (!addresses.is_empty()).then(|| addresses.join(",")))
     }
 
-    /// The command-line arguments that select the same servers, without passwords.
+    /// The command-line arguments that select the same servers and faults, without passwords.
     pub(crate) fn words(&self) -> Option<Vec<String>> {
-        Some(vec![self.given()?.to_owned(), self.label()?])
+        let mut words = vec![self.given()?.to_owned(), self.label()?];
+        if !self.faults.is_empty() {
+            let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
+            words.extend(["--faults".to_owned(), faults.join(",")]);
+        }
+        Some(words)
     }
 
     /// Runs a test of servers.

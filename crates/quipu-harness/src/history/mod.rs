@@ -10,6 +10,7 @@ mod mistake;
 mod operation;
 mod options;
 mod run;
+mod scripted_fault;
 mod topology;
 mod workload;
 
@@ -27,5 +28,6 @@ pub use options::{
 };
 pub use run::{Phase, Plan, Progress, Run, Script, ScriptedOperation, SetupError, TimedFault};
 pub(crate) use run::{first_client, per_operation};
+pub use scripted_fault::ScriptedFault;
 pub use topology::Topology;
 pub use workload::{ConsistencyModels, Workload};

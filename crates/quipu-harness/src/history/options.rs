@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{Challenge, ConsistencyModels, Topology, Workload};
+use super::{Challenge, ConsistencyModels, TimedFault, Topology, Workload};
 
 /// The parameters of a test. [`Options::validate`] reports options that cannot work before anything runs.
 ///
@@ -37,6 +37,9 @@ pub struct Options {
     pub nemesis: Vec<NemesisKind>,
     /// Mean seconds between two steps of the nemesis.
     pub nemesis_interval: f64,
+    /// Faults at fixed times, in place of the nemesis. They do not end with the load.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<TimedFault>,
     /// The topology sent to broadcast nodes.
     pub topology: Topology,
     /// Minimum fraction of operations that must succeed.
@@ -101,6 +104,7 @@ impl Default for Options {
             latency_dist: LatencyDistribution::Constant,
             nemesis: Vec::new(),
             nemesis_interval: 10.0,
+            faults: Vec::new(),
             topology: Topology::Grid,
             availability: None,
             node_availability: None,

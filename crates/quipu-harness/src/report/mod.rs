@@ -7,6 +7,7 @@ pub mod catalog;
 #[cfg(not(target_family = "wasm"))]
 pub mod edn;
 pub mod messages;
+mod outage;
 pub mod page;
 pub mod results;
 #[cfg(not(target_family = "wasm"))]

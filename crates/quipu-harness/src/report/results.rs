@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
+use super::outage::Outage;
 use crate::check::{Checked, Validity};
 use crate::history::{MistakeKind, Operation, Options, Outcome, Run, fault_window, per_operation};
 use crate::maps::inserted;
@@ -52,6 +53,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     let occurred =
         fault_window::occurred(run).into_iter().map(|faults| (faults.kind.into(), json!(faults.count)));
     results.insert("fault-counts".into(), Json::Object(inserted(occurred)));
+    results.extend(Outage::of(options, run).map(|outage| ("outage".into(), outage.to_json())));
     results.insert("mistakes".into(), json!(run.mistakes));
     Json::Object(results)
 }

@@ -6,6 +6,7 @@ mod traffic;
 
 use std::fmt::Write as _;
 
+use super::outage::Outage;
 use super::results::sorted_latencies;
 use crate::cause;
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
@@ -23,6 +24,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     }
     lines.extend([operations(checked), availability(options, checked)]);
     lines.push(faults::line(options, run));
+    lines.extend(Outage::of(options, run).map(|outage| outage.line()));
     lines.extend(model(options, run));
     lines.extend(latencies(run));
     lines.extend(messages(run));

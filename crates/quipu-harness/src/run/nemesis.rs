@@ -8,7 +8,7 @@ use quipu_sim::{Fault, Partition, PartitionKind};
 use crate::history::{NemesisKind, Options, TimedFault};
 use crate::sort;
 
-/// The faults of a run, in order of time.
+/// The faults of a run, in order of time: the scripted ones, and those of the nemesis.
 ///
 /// Each kind alternates between start and stop independently. The first start is at time 0. Each next step follows
 /// after a uniform random time of up to 2 intervals, as in Jepsen's nemesis packages. If all nodes are down or paused,
@@ -17,7 +17,7 @@ use crate::sort;
 /// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore splits
 /// the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.
 pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
-    let mut faults = Vec::new();
+    let mut faults = options.faults.clone();
     for kind in &options.nemesis {
         let mut at = Duration::ZERO;
         let mut started = false;

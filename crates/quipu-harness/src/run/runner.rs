@@ -83,6 +83,7 @@ enum Feed {
 struct Worker {
     process: u32,
     client: u32,
+    node: u16,
     msg_id: i64,
     last_read: LastRead,
     /// Index of the open operation in the history, and the deadline of its client.
@@ -107,6 +108,8 @@ struct Runner<'a> {
     active_faults: Vec<String>,
     /// Nodes that were killed and not restarted.
     down: BTreeSet<u16>,
+    /// Nodes that were paused and not resumed.
+    paused: BTreeSet<u16>,
     /// Number of set-up requests sent to each node.
     set_ups: Vec<i64>,
     began: Time,
@@ -141,6 +144,7 @@ impl<'a> Runner<'a> {
             done_faults: Vec::new(),
             active_faults: Vec::new(),
             down: BTreeSet::new(),
+            paused: BTreeSet::new(),
             set_ups: vec![0; usize::from(options.node_count)],
             began: Time::ZERO,
             healed: Time::ZERO,
@@ -153,6 +157,7 @@ impl<'a> Runner<'a> {
             runner.workers.push(Worker {
                 process: worker,
                 client,
+                node: options.node_of(worker),
                 msg_id: 0,
                 last_read: LastRead::of(worker),
                 open: None,
@@ -241,6 +246,19 @@ impl<'a> Runner<'a> {
             self.inject(fault);
         }
         self.drain();
+        self.leave_stopped_nodes();
+    }
+
+    /// Moves the workers of nodes that a script has left dead or paused to a running node, for their final reads.
+    fn leave_stopped_nodes(&mut self) {
+        let runs = |runner: &Self, node| !runner.down.contains(&node) && !runner.paused.contains(&node);
+        let Some(running) = (0..self.options.node_count).find(|node| runs(self, *node)) else { return };
+        for worker in 0..self.options.workers() {
+            if !runs(self, self.workers[worker as usize].node) {
+                self.workers[worker as usize].node = running;
+                self.begin_process(worker, false);
+            }
+        }
     }
 
     fn quiet(&mut self) {
@@ -401,8 +419,8 @@ impl<'a> Runner<'a> {
             self.begin_process(worker, false);
         }
         let now = self.world.now();
-        let node = self.options.node_of(worker);
         let state = &mut self.workers[worker as usize];
+        let node = state.node;
         let request = rules(self.options.workload).request(&action, &state.last_read);
         let (request, shape) = request.expect("a plan contains only operations of its workload");
         state.msg_id += 1;
@@ -511,7 +529,12 @@ impl<'a> Runner<'a> {
     fn inject(&mut self, fault: quipu_sim::Fault) {
         self.world.inject(&fault);
         match &fault {
-            quipu_sim::Fault::Kill(nodes) => self.down.extend(nodes),
+            quipu_sim::Fault::Kill(nodes) => {
+                self.down.extend(nodes);
+                self.paused.retain(|node| !nodes.contains(node));
+            }
+            quipu_sim::Fault::Pause(nodes) => self.paused.extend(nodes),
+            quipu_sim::Fault::Resume(nodes) => self.paused.retain(|node| !nodes.contains(node)),
             // A killed node has lost the set-up request.
             quipu_sim::Fault::Restart(nodes) => {
                 let again = inserted(nodes.iter().copied().filter(|node| self.down.remove(node)));

@@ -83,9 +83,12 @@ impl Rules for Lock {
         sort::ascending(&mut kinds);
         kinds.dedup();
         let numbered = holds.iter().filter(|hold| hold.number.is_some()).count();
+        let count = |wanted: &[&str]| errors.iter().filter(|(kind, _)| wanted.contains(kind)).count();
         let details = json!({
             "holder-count": holds.len(),
             "numbered-count": numbered,
+            "overlap-count": count(&[TWO_HOLDERS]),
+            "stale-token-count": count(&[GOES_BACK, LATE_WRITE]),
             "problem-count": errors.len(),
             "problems": errors
                 .iter()

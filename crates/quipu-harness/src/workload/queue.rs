@@ -46,6 +46,8 @@ impl Rules for Queue {
     }
 
     fn draw_for(&self, client: &LastRead, generator: &mut Generator) -> Action {
+        // Without this correction, the clients of a dead node would make the others wait at an empty queue.
+        generator.taken = generator.taken.saturating_add_signed(client.jobs.miscount);
         match client.jobs.finished.first() {
             Some(job) => Action::Acknowledge(*job),
             None => self.draw(generator),
@@ -107,6 +109,11 @@ impl Rules for Queue {
         finding.unless(doubt.filter(|_| delivery != Delivery::AtMostOnce))
     }
 
+    /// A server can accept jobs and report an empty queue although it hands out none.
+    fn is_progress(&self, op: &Operation) -> bool {
+        matches!(&op.outcome, Outcome::Ok(reply) if !jobs(reply).is_empty())
+    }
+
     fn final_read(&self, _: &[Operation]) -> Action {
         Action::Recover
     }
@@ -123,11 +130,18 @@ pub(crate) struct Jobs {
     finished: Vec<u64>,
     /// True if the queue was not empty when the worker last looked, or if it has not looked yet.
     may_have_more: bool,
+    /// The number of jobs by which the generator overestimates the queue, because the last request was refused.
+    miscount: i64,
 }
 
 impl Jobs {
     /// Updates them after an operation. The worker does each job as soon as it has it.
     pub(super) fn note(&mut self, action: &Action, outcome: &Outcome) {
+        self.miscount = match (action, outcome) {
+            (Action::Enqueue(_), Outcome::Fail(_)) => 1,
+            (Action::Dequeue | Action::Reserve, Outcome::Fail(_)) => -1,
+            _ => 0,
+        };
         let Outcome::Ok(reply) = outcome else {
             self.may_have_more = false;
             return;
@@ -137,7 +151,7 @@ impl Jobs {
             Action::Reserve => self.finished.extend(jobs.iter().filter_map(element_of)),
             Action::Recover => {
                 let finished = jobs.iter().filter_map(element_of).collect();
-                *self = Self { finished, may_have_more: true };
+                *self = Self { finished, may_have_more: true, miscount: 0 };
             }
             Action::Acknowledge(job) => self.finished.retain(|finished| finished != job),
             Action::Dequeue => self.may_have_more = !jobs.is_empty(),

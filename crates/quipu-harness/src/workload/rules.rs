@@ -29,6 +29,11 @@ pub(crate) trait Rules {
         Vec::new()
     }
 
+    /// True if the operation shows that the service works. An outage is a time without any such operation.
+    fn is_progress(&self, op: &Operation) -> bool {
+        op.is_ok()
+    }
+
     /// The request that each node receives before the load begins, if any.
     fn setup(&self, _options: &Options) -> Option<Request> {
         None

@@ -73,6 +73,7 @@ Examples:
   quipu test -w g-counter --start 'quipu serve --fsync always' --rate 100 --nemesis kill,pause,partition
   quipu test -w queue --start 'quipu serve' --node-count 2 --rate 100 --nemesis kill --delivery at-least-once
   quipu test -w lin-kv --start 'quipu serve --consistency strong' --rate 100 --latency 40 --nemesis kill
+  quipu test -w queue --start 'quipu serve --failover' --rate 100 --time-limit 10 --faults 3:isolate:n0,4:kill:n0
   quipu test -w lock --redis 127.0.0.1:7001,127.0.0.1:7002 --rate 50
   quipu test -w or-set --start 'redis-server --port $QUIPU_PORT --dir $QUIPU_DATA' --node-count 1
 
@@ -81,6 +82,7 @@ Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 usage error, 255
 impl TestCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         let mut options = self.test.options(self.program.stock(self.servers.stock())?)?;
+        self.servers.schedule_faults(&mut options)?;
         if let Some(flag) = self.servers.given() {
             self.node.refuse_with(flag)?;
             self.servers.check(&options)?;

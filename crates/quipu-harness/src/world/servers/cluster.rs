@@ -55,6 +55,11 @@ impl Cluster {
         self.sites.start(site, place, self.clock.now())
     }
 
+    /// Kills one server with `SIGKILL`.
+    pub fn kill_site(&mut self, site: u16) {
+        self.places[usize::from(site)].kill();
+    }
+
     /// Kills all servers.
     pub fn kill(&mut self) {
         self.places.iter_mut().for_each(Place::kill);

@@ -1,4 +1,7 @@
-//! Links between sites that can be cut and delayed: one proxy on loopback for each pair.
+//! Links between sites that can be cut and delayed: proxies on loopback.
+//!
+//! Each pair of sites has a proxy. Servers that tell each other addresses, as Redis Sentinels do, need one address for all
+//! their clients instead. Such a shared proxy recognizes the sending site by the source address of the connection.
 //!
 //! A blocked direction behaves like a TCP connection without packets: the proxy holds bytes, new connections and closes,
 //! and delivers them after the link is healed. A closed link ends its connections and refuses new ones, so that sites notice
@@ -6,7 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -67,17 +70,28 @@ struct Way {
 impl Links {
     /// Creates a link for connections from `client` to `server`, which listens on `port`. Returns the proxy's port.
     pub(super) fn add(&mut self, client: u16, server: u16, port: u16) -> io::Result<u16> {
+        self.listen(Some(client), server, port)
+    }
+
+    /// Creates a link for connections from all sites to `server`, which listens on `port`. Returns the proxy's port.
+    /// A connection that does not come from the [`source_address`] of a site counts as one from `server` itself.
+    pub(super) fn add_shared(&mut self, server: u16, port: u16) -> io::Result<u16> {
+        self.listen(None, server, port)
+    }
+
+    fn listen(&mut self, client: Option<u16>, server: u16, port: u16) -> io::Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let own = listener.local_addr()?.port();
         self.ports.push(own);
         let cuts = Arc::clone(&self.cuts);
-        let out = Way { sender: client, receiver: server };
         thread::spawn(move || {
             for connection in listener.incoming() {
                 if cuts.lock().is_over {
                     return;
                 }
                 let (Ok(connection), cuts) = (connection, Arc::clone(&cuts)) else { continue };
+                let sender = client.or_else(|| source_site(&connection)).unwrap_or(server);
+                let out = Way { sender, receiver: server };
                 thread::spawn(move || carry(&connection, port, out, &cuts));
             }
         });
@@ -132,13 +146,29 @@ impl Cuts {
         !state.is_over && !state.closed.contains(&(way.receiver, way.sender))
     }
 
-    fn draw_latency(&self) -> Duration {
+    fn draw_latency(&self, way: Way) -> Duration {
+        if way.sender == way.receiver {
+            return Duration::ZERO;
+        }
         self.lock().latency.as_mut().map_or(Duration::ZERO, |(latency, rng)| latency.draw(1, rng))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The loopback address from which a site connects to shared proxies.
+pub(super) fn source_address(site: u16) -> Ipv4Addr {
+    let [high, low] = (site + 1).to_be_bytes();
+    Ipv4Addr::new(127, 1, high, low)
+}
+
+/// The site from whose [`source_address`] a connection comes.
+fn source_site(connection: &TcpStream) -> Option<u16> {
+    let IpAddr::V4(address) = connection.peer_addr().ok()?.ip() else { return None };
+    let [127, 1, high, low] = address.octets() else { return None };
+    u16::from_be_bytes([high, low]).checked_sub(1)
 }
 
 /// Connects the client to the server on `port`, and copies bytes in both directions until both are closed.
@@ -161,7 +191,7 @@ fn carry(client: &TcpStream, port: u16, out: Way, cuts: &Cuts) {
 fn copy(from: &TcpStream, mut to: &TcpStream, way: Way, cuts: &Cuts) {
     let (in_transit, arriving) = sync_channel(CHUNKS_IN_TRANSIT);
     thread::scope(|scope| {
-        scope.spawn(move || receive(from, &in_transit, cuts));
+        scope.spawn(move || receive(from, &in_transit, way, cuts));
         for Chunk { due, bytes } in arriving {
             thread::sleep(due.since(cuts.clock.now()));
             if !cuts.pass(way) || bytes.is_empty() || to.write_all(&bytes).is_err() {
@@ -174,7 +204,7 @@ fn copy(from: &TcpStream, mut to: &TcpStream, way: Way, cuts: &Cuts) {
 }
 
 /// Reads a connection up to its end, and draws the latency of each chunk.
-fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, cuts: &Cuts) {
+fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, way: Way, cuts: &Cuts) {
     let mut buffer = vec![0; 1 << 16];
     loop {
         let count = match from.read(&mut buffer) {
@@ -182,7 +212,7 @@ fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, cuts: &Cuts) {
             Ok(count) => count,
             Err(_) => 0,
         };
-        let chunk = Chunk { due: cuts.clock.now() + cuts.draw_latency(), bytes: buffer[..count].to_vec() };
+        let chunk = Chunk { due: cuts.clock.now() + cuts.draw_latency(way), bytes: buffer[..count].to_vec() };
         if in_transit.send(chunk).is_err() || count == 0 {
             return;
         }

@@ -8,7 +8,7 @@ use std::sync::mpsc::SyncSender;
 
 use quipu_node::{Rng, Time};
 
-use super::links::Links;
+use super::links::{Links, source_address};
 use super::world::ServerError;
 use crate::world::process::children::{ChildEvent, ChildProcess};
 use crate::world::process::place::Place;
@@ -23,6 +23,11 @@ use crate::world::process::{Launch, folders};
 /// - `QUIPU_PEER`: `HOST:PORT` of each site started before, separated by commas; not set for the first. These addresses
 ///   are proxies whose links can be cut.
 /// - `QUIPU_ANNOUNCE`: an address where nobody listens, so that other sites cannot bypass the proxies.
+///
+/// Further variables serve Redis with Sentinel, which needs one address of each process for all sites:
+/// - `SENTINEL_PORT`: a second free port.
+/// - `SERVER_PROXIES`, `SENTINEL_PROXIES`: the ports of proxies for the first and the second port of all sites.
+/// - `SOURCE_ADDRESS`: the address from which the site must connect to these proxies.
 #[derive(Clone, Debug)]
 pub struct Start {
     /// The shell command.
@@ -84,6 +89,7 @@ impl Sites {
                 ("PATH", path()),
             ]);
         }
+        add_sentinel_variables(&mut variables, &ports, &mut links, rng).map_err(ServerError::NoPort)?;
         Ok(Self { start, launch, variables, ports, links, events })
     }
 
@@ -96,6 +102,28 @@ impl Sites {
         place.begin(ChildProcess::new(child, site, life, log, None, &self.events), now);
         Ok(())
     }
+}
+
+/// Finds a second port for each site, and creates the shared proxies for both ports.
+fn add_sentinel_variables(
+    variables: &mut [Vec<(&'static str, String)>],
+    ports: &[u16],
+    links: &mut Links,
+    rng: &mut Rng,
+) -> io::Result<()> {
+    let (mut taken, mut servers, mut sentinels) = (ports.to_vec(), Vec::new(), Vec::new());
+    for ((site, port), variables) in (0..).zip(ports).zip(&mut *variables) {
+        let second = free_port(None, rng, &taken)?;
+        taken.push(second);
+        servers.push(links.add_shared(site, *port)?.to_string());
+        sentinels.push(links.add_shared(site, second)?.to_string());
+        variables.push(("SENTINEL_PORT", second.to_string()));
+        variables.push(("SOURCE_ADDRESS", source_address(site).to_string()));
+    }
+    for variables in variables {
+        variables.extend([("SERVER_PROXIES", servers.join(" ")), ("SENTINEL_PROXIES", sentinels.join(" "))]);
+    }
+    Ok(())
 }
 
 /// The search path, with the folder of this program first, so that `quipu` in a command is this program.

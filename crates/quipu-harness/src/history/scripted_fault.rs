@@ -1,0 +1,163 @@
+//! Faults that the user schedules, such as `3:kill:n0`.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use quipu_sim::{Fault, Partition, PartitionKind};
+
+use super::{OptionError, Options, TimedFault, named};
+use crate::maps::inserted;
+use crate::sort;
+
+/// A fault at a given time of the load. Its text form is `SECONDS:KIND:NODE`, or `SECONDS:heal`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScriptedFault {
+    at: Duration,
+    /// The fault and its node. `None` heals all partitions.
+    target: Option<(ScriptedKind, u16)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ScriptedKind {
+    Kill,
+    Restart,
+    Pause,
+    Resume,
+    /// Blocks the node's links in both directions.
+    Isolate,
+    /// The node sends, but receives nothing.
+    BlockInbound,
+    /// The node receives, but its messages do not arrive.
+    BlockOutbound,
+}
+
+named!(ScriptedKind {
+    "kill" => Self::Kill,
+    "restart" => Self::Restart,
+    "pause" => Self::Pause,
+    "resume" => Self::Resume,
+    "isolate" => Self::Isolate,
+    "block-inbound" => Self::BlockInbound,
+    "block-outbound" => Self::BlockOutbound,
+});
+
+impl ScriptedFault {
+    /// Returns the faults in order of time. Fails if one of them could not happen in a run with these options.
+    pub fn schedule(script: &[Self], options: &Options) -> Result<Vec<TimedFault>, OptionError> {
+        let mut faults = Vec::new();
+        for scripted in script {
+            let refuse = |problem| Err(OptionError { option: "faults", problem });
+            if scripted.at >= options.load_span() {
+                return refuse(format!("`{scripted}` comes after the load: raise --time-limit"));
+            }
+            let fault = match scripted.target {
+                None => Fault::Heal,
+                Some((kind, node)) if node < options.node_count => kind.fault(node, options.node_count),
+                Some((_, node)) => return refuse(format!("there is no n{node}: raise --node-count")),
+            };
+            faults.push(TimedFault { at: scripted.at, fault });
+        }
+        sort::by_key(&mut faults, |timed| timed.at);
+        Ok(faults)
+    }
+}
+
+impl ScriptedKind {
+    fn fault(self, node: u16, node_count: u16) -> Fault {
+        let others = (0..node_count).filter(|other| *other != node);
+        let one_way = |blocked| Fault::Partition(Partition { kind: PartitionKind::OneWay, blocked });
+        match self {
+            Self::Kill => Fault::Kill(vec![node]),
+            Self::Restart => Fault::Restart(vec![node]),
+            Self::Pause => Fault::Pause(vec![node]),
+            Self::Resume => Fault::Resume(vec![node]),
+            Self::Isolate => Fault::Partition(Partition::isolating(&[node], node_count)),
+            Self::BlockInbound => one_way(inserted([(node, inserted(others))])),
+            Self::BlockOutbound => one_way(inserted(others.map(|other| (other, inserted([node]))))),
+        }
+    }
+}
+
+impl FromStr for ScriptedFault {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (seconds, target) = match text.trim().split(':').collect::<Vec<_>>()[..] {
+            [seconds, "heal"] => (seconds, None),
+            [seconds, kind, node] if kind != "heal" => {
+                let number = node.strip_prefix('n').and_then(|number| number.parse().ok());
+                let number =
+                    number.ok_or_else(|| format!("`{node}` is not a node: give n0, n1 and so on"))?;
+                (seconds, Some((kind.parse()?, number)))
+            }
+            _ => return Err("give SECONDS:KIND:NODE, such as 3:kill:n0, or SECONDS:heal".into()),
+        };
+        let at = seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        Ok(Self { at: at.ok_or_else(|| format!("`{seconds}` is not a number of seconds"))?, target })
+    }
+}
+
+impl fmt::Display for ScriptedFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.at.as_secs_f64();
+        match self.target {
+            Some((kind, node)) => write!(f, "{seconds}:{kind}:n{node}"),
+            None => write!(f, "{seconds}:heal"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_node::Rng;
+
+    use super::*;
+
+    fn scheduled(script: &str) -> Result<Vec<String>, String> {
+        let script: Vec<ScriptedFault> = script.split(',').map(str::parse).collect::<Result<_, _>>()?;
+        let options = Options { node_count: 3, time_limit: 10, ..Options::default() };
+        let faults = ScriptedFault::schedule(&script, &options).map_err(|error| error.to_string())?;
+        let describe = |timed: &TimedFault| match &timed.fault {
+            Fault::Partition(partition) => format!("{:?} {:?}", timed.at, partition.blocked),
+            fault => format!("{:?} {fault:?}", timed.at),
+        };
+        Ok(faults.iter().map(describe).collect())
+    }
+
+    #[test]
+    fn a_script_is_sorted_and_blocks_the_right_directions() {
+        let faults = scheduled("4:kill:n0,0.5:block-inbound:n1,3:heal,2:block-outbound:n1").unwrap();
+        assert_eq!(faults, ["500ms {1: {0, 2}}", "2s {0: {1}, 2: {1}}", "3s Heal", "4s Kill([0])"]);
+    }
+
+    #[test]
+    fn a_fault_that_cannot_happen_is_refused_with_the_cause() {
+        for (script, cause) in [
+            ("3:kill", "SECONDS:KIND:NODE"),
+            ("3:heal:n0", "SECONDS:heal"),
+            ("3:crash:n0", "choose one of kill"),
+            ("3:kill:paris", "`paris` is not a node"),
+            ("-1:kill:n0", "`-1` is not a number of seconds"),
+            ("3:kill:n3", "--node-count"),
+            ("10:heal", "--time-limit"),
+        ] {
+            let error = scheduled(script).unwrap_err();
+            assert!(error.contains(cause), "{script}: {error}");
+        }
+    }
+
+    #[test]
+    fn random_text_is_refused_or_round_trips() {
+        let parts = ["3", "0.25", "1e99", "NaN", "-0", "", "kill", "isolate", "heal", "n0", "n70000", "né"];
+        let (mut rng, mut accepted) = (Rng::new(1), 0);
+        for _ in 0..5000 {
+            let words: Vec<_> = (0..=rng.below(4)).map(|_| parts[rng.index(parts.len())]).collect();
+            if let Ok(fault) = words.join(":").parse::<ScriptedFault>() {
+                assert_eq!(fault.to_string().parse(), Ok(fault));
+                accepted += 1;
+            }
+        }
+        assert!(accepted > 10, "{accepted}");
+    }
+}
