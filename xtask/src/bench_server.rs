@@ -4,10 +4,11 @@
 //! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
 //! affects both. Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`: the parts, each with a table of `docs/benchmarks.md`.
+//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of `docs/benchmarks.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
 
 mod client;
+mod election;
 mod home;
 mod large;
 mod lua;
@@ -18,7 +19,7 @@ mod valkey;
 use std::path::{Path, PathBuf};
 
 pub(crate) use client::Client;
-pub(crate) use servers::{Server, emptied, start_quipu, start_redis};
+pub(crate) use servers::{Server, emptied, start_quipu, start_redis, valkey_program};
 
 use crate::bench::machine;
 use crate::steps::build_release;
@@ -29,17 +30,19 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benc
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 20 minutes):
-  redis   INCR beside Redis without persistence; the memory of small keys; the bytes between sites
-  valkey  18 workloads beside Valkey, both with a replica and a sync each second
-  lua     CPU time of Lua programs that call no command, beside Redis
-  large   Peak memory with one large value, beside Valkey; needs ten times its size on disk
-  home    Pipelines to the home, as a share of the home's own rate
+Parts (default: all, about 25 minutes):
+  redis      INCR beside Redis without persistence; the memory of small keys; the bytes between sites
+  valkey     18 workloads beside Valkey, both with a replica and a sync each second
+  lua        CPU time of Lua programs that call no command, beside Redis
+  large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
+  home       Pipelines to the home, as a share of the home's own rate
+  decisions  Latency and throughput of locks with a fixed and an elected home, at round trips of 0 and 80 ms
+  plain      Speed, CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
 
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey, 9 for home, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --megabytes N    Size of the large value (default: 512)
@@ -56,12 +59,14 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>, String>;
 
-const PARTS: [(&str, Part); 5] = [
+const PARTS: [(&str, Part); 7] = [
     ("redis", redis::measure),
     ("valkey", valkey::measure),
     ("lua", lua::measure),
     ("large", large::measure),
     ("home", home::measure),
+    ("decisions", election::measure_decisions),
+    ("plain", election::measure_plain_writes),
 ];
 
 /// The command line.

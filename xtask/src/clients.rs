@@ -15,7 +15,7 @@ use std::path::Path;
 
 use options::{Options, Run};
 use scripts::{Need, Script};
-use sites::{Pair, Site};
+use sites::{Cluster, Site};
 
 /// The timeout of one script, in seconds. The first run of a Python script also installs its packages.
 const TIMEOUT: u32 = 300;
@@ -105,7 +105,7 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
         [site.port; 2]
     } else {
         let round_trip_ms = if run == Run::Loopback { 0 } else { options.round_trip_ms };
-        pair = Pair::start(options, &data, round_trip_ms, configure)?;
+        pair = Cluster::start(options, &data, round_trip_ms, configure)?;
         pair.ports()
     };
     let log = data.join("output.log");

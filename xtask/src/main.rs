@@ -29,6 +29,7 @@ mod determinism;
 mod dist;
 mod end_to_end;
 mod engines;
+mod failover;
 mod fuzz;
 mod growth;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
@@ -72,7 +73,7 @@ Chores:
   test quick      Check format, lints and tests of the packages that changed since the last commit
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
-  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 20 minutes); `bench server --help`
+  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 25 minutes); `bench server --help`
                   lists its parts and options
   bench pauses [PART]
                   Measure how long a client waits beside long commands of others, and the same with Redis (about 5 minutes);
@@ -97,6 +98,9 @@ Chores:
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
                   each job runs once. Both chores take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
                   `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)
+  jobs --failover Run these queues at three sites with an elected home, which is killed and never restarted
+  failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (3 minutes); `failover --help`
+                  lists the faults and options
   sentinel [NAME]...
                   Connect the Sentinel clients of such packages to three sites, kill the home, and check that they go on
                   at another site; takes `--program` and `--parallel`
@@ -142,6 +146,9 @@ fn main() -> ExitCode {
     }
     if let ["bench", "server", rest @ ..] = words.as_slice() {
         return bench_server(rest);
+    }
+    if let ["failover", rest @ ..] = words.as_slice() {
+        return failover(rest);
     }
     if words == ["help"] || words.iter().any(|word| matches!(*word, "-h" | "--help")) {
         print!("{HELP}{}\n{EXAMPLES}", steps::help());
@@ -210,6 +217,22 @@ fn bench_server(arguments: &[&str]) -> ExitCode {
         Ok(options) => exit_code(bench_server::run(&options)),
         Err(message) => {
             eprintln!("error: {message}; `cargo xtask bench server --help` lists the parts and options");
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn failover(arguments: &[&str]) -> ExitCode {
+    if arguments.iter().any(|word| matches!(*word, "-h" | "--help")) {
+        print!("{}", failover::HELP);
+        return ExitCode::SUCCESS;
+    }
+    match failover::Options::parse(&root(), arguments) {
+        Ok(options) => exit_code(failover::table(options)),
+        Err(message) => {
+            eprintln!(
+                "error: {message}; `cargo xtask failover --help` lists the systems, faults and options"
+            );
             ExitCode::from(2)
         }
     }

@@ -72,7 +72,7 @@ fn run(home: &Server, site: &Server, load: Load, words: &[&str]) -> Result<f64, 
 }
 
 /// Rounds to thousands, and groups the digits.
-fn thousands(number: f64) -> String {
+pub(super) fn thousands(number: f64) -> String {
     let digits = format!("{:.0}", number / 1000.0);
     let (millions, rest) = digits.split_at(digits.len().saturating_sub(3));
     if millions.is_empty() { format!("{rest},000") } else { format!("{millions},{rest},000") }

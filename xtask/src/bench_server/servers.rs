@@ -38,7 +38,7 @@ impl Load {
 
 impl Server {
     /// Starts a program on some cores, and waits until it answers.
-    fn start(cores: &str, words: &[&str]) -> Result<Self, String> {
+    pub(super) fn start(cores: &str, words: &[&str]) -> Result<Self, String> {
         let port = free_port()?;
         let mut command = Command::new("taskset");
         command.args(["--cpu-list", cores]).args(words).args(["--port", &port.to_string()]);
@@ -54,6 +54,18 @@ impl Server {
         self.kill();
         self.process = self.command.spawn().map_err(|error| format!("cannot restart a server: {error}"))?;
         self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
+    }
+
+    /// Shuts the server down, and waits until it has ended.
+    pub(super) fn shut_down(&mut self) -> Result<(), String> {
+        self.ask(&["SHUTDOWN", "NOSAVE", "NOW"])?;
+        for _ in 0..900 {
+            if matches!(self.process.try_wait(), Ok(Some(_))) {
+                return Ok(());
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        Err(format!("the server on port {} does not shut down", self.port))
     }
 
     fn kill(&mut self) {
@@ -191,7 +203,7 @@ pub(crate) fn start_redis(folder: &Path, name: &str, append: &str) -> Result<Ser
 
 /// Starts Valkey and a replica, which shares its core with the benchmark. Both sync their log every second.
 pub(super) fn valkey_pair(options: &Options, folder: &Path, more: &[&str]) -> Result<[Server; 2], String> {
-    let program = valkey_program(options)?;
+    let program = valkey_program(&options.root, options.valkey.clone())?;
     let start = |name: &str, core: &str, role: &[&str]| {
         let (program, data) = (program.to_string_lossy(), created(folder, name)?);
         let log = ["--save", "", "--appendonly", "yes", "--appendfsync", "everysec", "--dir", &data];
@@ -205,14 +217,14 @@ pub(super) fn valkey_pair(options: &Options, folder: &Path, more: &[&str]) -> Re
     Ok([valkey, replica])
 }
 
-/// Returns the path of `valkey-server`. If it is not installed, installs it from conda-forge into the folder `target`.
-fn valkey_program(options: &Options) -> Result<PathBuf, String> {
+/// Returns the path of `valkey-server`. If it is neither `given` nor installed, installs it from conda-forge into the folder
+/// `target`.
+pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<PathBuf, String> {
     const NAME: &str = "valkey-server";
-    if let Some(program) = options.valkey.clone().or_else(|| answers_version(NAME, &[]).then(|| NAME.into()))
-    {
+    if let Some(program) = given.or_else(|| answers_version(NAME, &[]).then(|| NAME.into())) {
         return Ok(program);
     }
-    let folder = options.root.join("target/xtask/valkey");
+    let folder = root.join("target/xtask/valkey");
     let program = folder.join("bin").join(NAME);
     if !program.exists() {
         let installers = ["micromamba", "mamba", "conda"];

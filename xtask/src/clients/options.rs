@@ -1,12 +1,9 @@
 //! The command line of `cargo xtask clients` and `cargo xtask jobs`.
 
-use std::panic::resume_unwind;
 use std::path::{self, Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 
 use super::scripts::{self, Script};
-use crate::command::cores;
+use crate::command::{cores, in_parallel};
 use crate::steps::{QUIPU, build_quipu};
 
 /// A cluster in which a script runs.
@@ -44,6 +41,8 @@ pub(crate) struct Options {
     /// The value of `quipu serve --consistency`, which replaces the settings of the scripts.
     pub(crate) consistency: Option<String>,
     pub(crate) runs: Vec<Run>,
+    /// True if the sites elect their home. Only `cargo xtask jobs` takes it.
+    pub(crate) has_failover: bool,
     must_build: bool,
     /// The number of scripts that run at the same time.
     parallel: usize,
@@ -58,6 +57,7 @@ impl Options {
             round_trip_ms: 80,
             consistency: None,
             runs: Run::ALL.to_vec(),
+            has_failover: false,
             must_build: true,
             // Scripts mostly wait.
             parallel: 2 * cores(),
@@ -105,25 +105,13 @@ impl Options {
 
     /// Returns the options of the site that creates a cluster.
     pub(crate) fn of_first_site(&self) -> Vec<String> {
-        self.consistency.iter().flat_map(|modes| ["--consistency".to_owned(), modes.clone()]).collect()
+        let modes = self.consistency.iter().flat_map(|modes| ["--consistency".to_owned(), modes.clone()]);
+        modes.chain(self.has_failover.then(|| "--failover".to_owned())).collect()
     }
 
     /// Calls `run` for several scripts at a time, and returns the results in the order of the scripts.
     pub(crate) fn run_each<T: Send>(&self, scripts: &[Script], run: impl Fn(&Script) -> T + Sync) -> Vec<T> {
-        let next = AtomicUsize::new(0);
-        let work = || {
-            let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-            indexes.map_while(|index| Some((index, run(scripts.get(index)?)))).collect::<Vec<_>>()
-        };
-        let mut results: Vec<_> = thread::scope(|scope| {
-            let threads: Vec<_> = (0..self.parallel.max(1)).map(|_| scope.spawn(work)).collect();
-            threads
-                .into_iter()
-                .flat_map(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic)))
-                .collect()
-        });
-        results.sort_by_key(|(index, _)| *index);
-        results.into_iter().map(|(_, result)| result).collect()
+        in_parallel(scripts, self.parallel, run)
     }
 }
 

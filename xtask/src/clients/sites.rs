@@ -1,4 +1,4 @@
-//! Runs `quipu serve`: one site, or two with a delay between them.
+//! Runs `quipu serve`: one site, or several with a delay between them.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -10,55 +10,66 @@ use std::thread;
 use std::time::Duration;
 
 use super::options::Options;
+use crate::bench_server::Client;
 use crate::command::run_quietly;
 
 #[expect(dead_code, clippy::unwrap_used, reason = "the file belongs to tests")]
 #[path = "../../../crates/quipu/tests/serve/proxy.rs"]
 mod proxy;
-use proxy::Proxy;
+pub(crate) use proxy::Proxy;
 
 /// Held from the choice of a free port until its server listens, so that no other site or proxy takes the port.
 static PORTS: Mutex<()> = Mutex::new(());
 
-/// Two sites that are linked through proxies. The first is the home.
-pub(crate) struct Pair {
-    pub(crate) sites: [Site; 2],
-    proxies: [Proxy; 2],
+/// The names of the sites, in the order of their start.
+const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
+
+/// Two or three sites that are linked through proxies. The first is the home.
+pub(crate) struct Cluster {
+    pub(crate) sites: Vec<Site>,
+    proxies: Vec<Proxy>,
 }
 
-impl Pair {
-    /// Starts the home, configures it, and starts the other site. Returns when that site has the home's data.
+impl Cluster {
+    /// Starts the home, configures it, and starts the other sites: one, or two if they elect the home. Returns when they have
+    /// the home's data.
     pub(crate) fn start(
         options: &Options,
         data: &Path,
         round_trip_ms: u64,
         configure: impl Fn(&Site) -> Result<(), String>,
     ) -> Result<Self, String> {
-        let proxies = [(); 2].map(|()| {
-            let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
-            Proxy::start()
-        });
+        let mut cluster = Self { sites: Vec::new(), proxies: Vec::new() };
         let address = |proxy: &Proxy| format!("127.0.0.1:{}", proxy.port);
-        let start = |name, proxy: &Proxy, mut arguments: Vec<String>| {
-            arguments.extend(["--announce".to_owned(), address(proxy)]);
+        for name in &NAMES[..if options.has_failover { 3 } else { 2 }] {
+            let proxy = {
+                let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+                Proxy::start()
+            };
             proxy.shape(round_trip_ms / 2, None);
-            Site::start(&options.program, data, name, &arguments).inspect(|site| proxy.lead_to(site.port))
-        };
-        let paris = start("paris", &proxies[0], options.of_first_site())?;
-        configure(&paris)?;
-        let tokyo = start("tokyo", &proxies[1], vec!["--peer".to_owned(), address(&proxies[0])])?;
-        paris.wait_for("SET linked 1", "+OK")?;
-        tokyo.wait_for("EXISTS linked", ":1")?;
-        tokyo.wait_for("DEL linked", ":")?;
-        paris.wait_for("EXISTS linked", ":0")?;
-        Ok(Self { sites: [paris, tokyo], proxies })
+            let mut arguments = match cluster.proxies.first() {
+                Some(home) => vec!["--peer".to_owned(), address(home)],
+                None => options.of_first_site(),
+            };
+            arguments.extend(["--announce".to_owned(), address(&proxy)]);
+            let site = Site::start(&options.program, data, name, &arguments)?;
+            proxy.lead_to(site.port);
+            match cluster.sites.first() {
+                Some(home) => home.wait_for_link(&site)?,
+                None => configure(&site)?,
+            }
+            cluster.sites.push(site);
+            cluster.proxies.push(proxy);
+        }
+        Ok(cluster)
     }
 
+    /// The ports of the first two sites.
     pub(crate) fn ports(&self) -> [u16; 2] {
-        self.sites.each_ref().map(|site| site.port)
+        [0, 1].map(|site| self.sites[site].port)
     }
 
-    /// Cuts the link for a while.
+    /// Cuts all links for a while.
     pub(crate) fn partition(&self, duration: Duration) {
         self.proxies.iter().for_each(Proxy::cut);
         thread::sleep(duration);
@@ -68,6 +79,7 @@ impl Pair {
 
 /// A running server.
 pub(crate) struct Site {
+    name: String,
     command: Command,
     child: Child,
     pub(crate) port: u16,
@@ -95,7 +107,7 @@ impl Site {
         command.args(options).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         let child =
             command.spawn().map_err(|error| format!("cannot start {}: {error}", program.display()))?;
-        let site = Self { command, child, port };
+        let site = Self { name: name.to_owned(), command, child, port };
         let failed = |error| format!("{error}; see {name}.log in {}", data.display());
         site.wait_for("PING", "").map_err(failed)?;
         drop(ports);
@@ -122,8 +134,27 @@ impl Site {
         run_quietly(&mut home, &[0]).map(drop)
     }
 
+    /// Fails unless this site is the elected home.
+    pub(crate) fn expect_to_lead(&self) -> Result<(), String> {
+        let info = Client::new(self.port)?.call(&["INFO"])?.concat();
+        let info = String::from_utf8_lossy(&info);
+        let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+        match field("home_leader:") {
+            Some(leader) if leader == self.name => Ok(()),
+            leader => Err(format!("the elected home is {}, not {}", leader.unwrap_or("missing"), self.name)),
+        }
+    }
+
     pub(crate) fn set_mode(&self, prefix: &str, mode: &str) -> Result<(), String> {
         self.wait_for(&format!("QUIPU.CONSISTENCY {prefix} {mode}"), "+OK")
+    }
+
+    /// Waits until a write has gone to another site, and one has come back.
+    fn wait_for_link(&self, other: &Self) -> Result<(), String> {
+        self.wait_for("SET linked 1", "+OK")?;
+        other.wait_for("EXISTS linked", ":1")?;
+        other.wait_for("DEL linked", ":")?;
+        self.wait_for("EXISTS linked", ":0")
     }
 
     /// Repeats a command for 30 seconds, until its reply starts with `expected`.
