@@ -135,9 +135,13 @@ impl HomeMap {
     pub(super) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
         let Self { revision, successor, .. } = *self;
         *self = Self { revision, successor, forced: None, has_handed_to_chain: false, ..source.clone() };
+        self.update(chain);
+    }
+
+    /// Lets a draft continue the fencing tokens of its chain, once it has all entries.
+    pub(super) fn continue_series(&mut self, chain: ReplicaId) {
         let is_forced = self.by_prefix.values().any(|home| home.site == ELECTED && home.from.is_empty());
         self.fences.continue_chain(chain, is_forced);
-        self.update(chain);
     }
 
     /// Returns true if this site has handed keys to the chain since the last call. No other site may learn of

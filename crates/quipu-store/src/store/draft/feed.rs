@@ -107,7 +107,9 @@ impl Feed {
         self.is_intact = chain.is_some();
     }
 
+    /// Takes the queued frames. The store must have sealed its open one.
     pub(super) fn take_frames(&mut self) -> Vec<CausalFrame> {
+        self.is_touched = false;
         self.queued_bytes = 0;
         std::mem::take(&mut self.queue)
     }

@@ -227,6 +227,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
         inherit(draft, source, open);
     }
     draft.draft.open = open;
+    draft.homes.continue_series(chain);
     draft.note_time();
     copy_settings(draft, source);
     for name in draft.watches.names() {

@@ -7,7 +7,6 @@ use crate::database::RESERVED;
 use crate::frame::Parsed;
 use crate::keyspace::{Content, Object};
 use crate::store::Store;
-use crate::store::chain::continue_chain;
 use crate::types::ENTRY;
 
 /// Estimated size from which a key is worth keeping between uses, in bytes.
@@ -24,9 +23,6 @@ const MANY_KEYS: usize = 1 << 16;
 
 /// Maximum number of the source's keys that one trim examines in vain, and that it cleans up.
 const SWEPT: u32 = 2000;
-
-/// The time after which an idle chain reports what it has seen, in milliseconds.
-const REPORT_EVERY: u64 = 10_000;
 
 /// The search for leftovers that only the chain can remove, in the keys that the draft does not hold.
 ///
@@ -48,7 +44,6 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     enter(draft, source);
     if draft.homes.chain().is_some() {
         sweep(draft, source);
-        report(draft);
     }
     draft.seal();
     draft.draft.trimmed = now;
@@ -143,18 +138,5 @@ fn sweep(draft: &mut Store, source: &mut Store) {
     for name in found {
         load(draft, source, &name);
         draft.keys.leftovers().push(name);
-    }
-}
-
-/// Makes an empty entry if the chain has been idle while sites wrote. They keep the dots of bits and the ids
-/// of increments until a frame of the chain has seen them.
-fn report(draft: &mut Store) {
-    let is_idle = draft.draft.open.is_empty() && draft.outbox.count() == 0 && draft.last_number() > 0;
-    if is_idle
-        && draft.history.clock(draft.me) + REPORT_EVERY <= draft.now
-        && !draft.history.newer_than_seen_by(draft.me).is_empty()
-        && let Some(term) = draft.homes.chain().map(|chain| chain.term)
-    {
-        continue_chain(draft, term, None);
     }
 }

@@ -1,0 +1,201 @@
+//! Three stores with an elected home, in which a test decides what is delivered and committed.
+
+use quipu_crdt::{NodeName, ReplicaId};
+
+use crate::store::chain::continue_chain;
+use crate::testing::{frames_of, ok, restored, say, store_at};
+use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
+
+pub(super) const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
+
+/// The time at which tests begin, in 2027.
+pub(super) const START: u64 = 1_800_000_000_000;
+
+pub(super) struct Cluster {
+    pub(super) sites: [Store; 3],
+    /// The frames of each site, in the order in which it has applied them.
+    wals: [Vec<Frame>; 3],
+    pub(super) leader: usize,
+    pub(super) draft: Store,
+    term: u64,
+    /// The steady clock.
+    pub(super) elapsed: u64,
+    /// The time by which the clock of each site is ahead.
+    pub(super) skews: [u64; 3],
+}
+
+impl Cluster {
+    /// Returns a cluster in which paris leads, and has committed its first entry.
+    pub(super) fn new() -> Self {
+        let mut cluster = Self {
+            sites: NAMES.map(|name| store_at(name, 1, START)),
+            wals: Default::default(),
+            leader: 0,
+            draft: store_at("nobody", 1, 0),
+            term: 0,
+            elapsed: 0,
+            skews: [0; 3],
+        };
+        let paris = &mut cluster.sites[0];
+        NAMES.iter().for_each(|name| paris.write_reserved(name.as_bytes(), b"there"));
+        paris.set_home(b"", "paris", false);
+        paris.peers.note_candidates(
+            NAMES.map(|name| Voter { name: name.into(), directory: 1, is_witness: false }).into(),
+        );
+        assert_eq!(say(paris, "QUIPU.HOME * AUTO"), ok());
+        cluster.sync();
+        cluster.elect(0, 0, 0);
+        cluster.commit_all();
+        cluster
+    }
+
+    pub(super) fn chain(&self) -> ReplicaId {
+        self.sites[self.leader].homes.chain().map_or_else(|| self.draft.id(), |chain| chain.id)
+    }
+
+    /// Makes a site the leader. It has the first `kept` open frames, and its clock trails by `lag`.
+    pub(super) fn elect(&mut self, site: usize, kept: usize, lag: u64) {
+        let open: Vec<Frame> = self.open().into_iter().take(kept).collect();
+        self.deliver(self.leader, site, usize::MAX);
+        let chain = self.chain();
+        let old = std::mem::replace(&mut self.draft, store_at("nobody", 1, 0));
+        draft::end(old, &mut self.sites[self.leader]);
+        (self.leader, self.term) = (site, self.term + 1);
+        self.draft = draft::new(&mut self.sites[site], chain, &open, self.term).unwrap();
+        self.draft.set_lag(lag);
+        self.draft.set_time(self.wall(site));
+        let term = self.term;
+        self.decide(|draft, _| continue_chain(draft, term, None));
+    }
+
+    /// Runs a batch in the draft, and seals its frame.
+    pub(super) fn decide<T>(&mut self, batch: impl FnOnce(&mut Store, &mut Store) -> T) -> T {
+        let source = &mut self.sites[self.leader];
+        draft::enter(&mut self.draft, source);
+        let result = batch(&mut self.draft, source);
+        frames_of(&mut self.draft);
+        draft::leave(&mut self.draft, source);
+        result
+    }
+
+    /// Runs a command of database 0 in the draft.
+    pub(super) fn task(&mut self, line: &str) -> Reply {
+        self.decide(|draft, source| run(draft, source, 0, line))
+    }
+
+    /// Runs plain commands at a site. They are separated by semicolons.
+    pub(super) fn plain(&mut self, site: usize, lines: &str) -> Reply {
+        lines.split("; ").map(|line| say(&mut self.sites[site], line)).fold(Reply::Null, |_, last| last)
+    }
+
+    /// Returns the frames that the leader has not applied yet.
+    pub(super) fn open(&mut self) -> Vec<Frame> {
+        frames_of(&mut self.draft);
+        let source = &self.sites[self.leader];
+        let open = draft::open_frames(&self.draft);
+        open.filter(|frame| !source.knows_change((frame.incarnation, frame.last))).cloned().collect()
+    }
+
+    /// Applies at most `max` open frames at the leader.
+    pub(super) fn commit(&mut self, max: usize) {
+        for frame in self.open().into_iter().take(max) {
+            self.receive(self.leader, frame);
+        }
+    }
+
+    pub(super) fn commit_all(&mut self) {
+        self.commit(usize::MAX);
+        self.sync();
+    }
+
+    /// Passes at most `max` frames that a site lacks on to it.
+    pub(super) fn deliver(&mut self, from: usize, to: usize, max: usize) {
+        self.log(from);
+        let is_new = |frame: &&Frame| !self.sites[to].knows_change((frame.incarnation, frame.last));
+        for frame in self.wals[from].iter().filter(is_new).take(max).cloned().collect::<Vec<_>>() {
+            self.receive(to, frame);
+        }
+    }
+
+    /// Lets all sites exchange everything, also what they write in response.
+    pub(super) fn sync(&mut self) {
+        for (from, to) in [(1, 0), (2, 0), (0, 1), (0, 2)].repeat(3) {
+            self.deliver(from, to, usize::MAX);
+        }
+    }
+
+    /// Lets time pass, and trims the draft.
+    pub(super) fn tick(&mut self, millis: u64) {
+        self.elapsed += millis;
+        for site in 0..3 {
+            let wall = self.wall(site);
+            self.sites[site].set_time(wall);
+            let others = NAMES.into_iter().filter(|name| *name != NAMES[site]).map(NodeName::new);
+            self.sites[site].settle(&others.collect::<Vec<_>>());
+        }
+        self.draft.set_time(self.wall(self.leader));
+        draft::trim(&mut self.draft, &mut self.sites[self.leader], self.elapsed);
+    }
+
+    /// Commits everything, and ticks until the draft has dropped its small keys.
+    pub(super) fn rest(&mut self) {
+        for _ in 0..4 {
+            self.commit_all();
+            self.tick(100);
+        }
+    }
+
+    /// Commits everything, and removes what has expired by all clocks.
+    pub(super) fn purge(&mut self) {
+        self.decide(|_, _| ());
+        self.commit_all();
+        let until = self.sites.iter().map(Store::now).fold(self.draft.now(), u64::min);
+        for site in &mut self.sites {
+            site.expire(0, until, &site.version(), 1000);
+        }
+    }
+
+    /// Replaces the store of a site with one that was loaded from its snapshot.
+    pub(super) fn reload(&mut self, site: usize) {
+        self.log(site);
+        let old = &mut self.sites[site];
+        let mut new = restored(old, NAMES[site], old.id().incarnation + 1);
+        new.take_place_of(old);
+        *old = new;
+    }
+
+    /// Returns the number of keys in the draft.
+    pub(super) fn copies(&self) -> usize {
+        draft::memory(&self.draft).0
+    }
+
+    const fn wall(&self, site: usize) -> u64 {
+        START + self.elapsed + self.skews[site]
+    }
+
+    fn log(&mut self, site: usize) {
+        self.wals[site].extend(self.sites[site].take_frames());
+    }
+
+    fn receive(&mut self, site: usize, frame: Frame) {
+        self.log(site);
+        assert_eq!(self.sites[site].receive(&frame.bytes), Ok(Receipt::Applied));
+        self.wals[site].push(frame);
+    }
+}
+
+/// Splits a command at its spaces. An underscore in a script stands for a space.
+pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
+    let word = |word: &str| if word.contains('(') { word.replace('_', " ") } else { word.to_owned() };
+    line.split(' ').map(|text| word(text).into_bytes()).collect()
+}
+
+/// Runs a command in a draft that was entered.
+pub(super) fn run(draft: &mut Store, source: &mut Store, database: usize, line: &str) -> Reply {
+    let words = words(line);
+    let call: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let command = CommandSpec::find(&call).unwrap_or_else(|| panic!("{line} is unknown"));
+    let mut replies = Replies::default();
+    draft::run(draft, source, draft.database(database).unwrap(), command, &call[1..], &mut replies);
+    replies.take().remove(0)
+}
