@@ -49,11 +49,20 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
         digest.update(&bytes);
     }
+    // Other keys have the same digest as in releases without states.
+    let mut replies = Replies::default();
+    execute(store, Database::STORED, &[b"quipu.state", b"since", name, b""], &mut replies);
+    if let Some(Reply::Bulk(state)) = replies.take().pop() {
+        digest.update(&state);
+    }
     digest.digest().bytes()
 }
 
 /// Returns true if the [`digest`] of a key is cheap. This takes constant time.
 pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
+    if store.state_size(name) > MAX_SMALL_BYTES {
+        return false;
+    }
     let mut length = Size::default();
     let mut size = Size::default();
     execute(store, Database::STORED, &[b"strlen", name], &mut length);

@@ -63,3 +63,6 @@ pub(crate) const FIELD_EXPIRIES: u8 = 6;
 
 /// The first format in which one change writes several fields of a hash.
 pub(crate) const FIELD_BATCHES: u8 = 6;
+
+/// The first format with states of the library in keys.
+pub(crate) const STATES: u8 = 6;

@@ -27,6 +27,7 @@ use crate::types::hash::commands::expiry as field_expiry;
 use crate::types::hll::commands as hll;
 use crate::types::list::commands as list;
 use crate::types::set::commands as set;
+use crate::types::state::commands as state;
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands as stream;
 use crate::types::stream::commands::{claims, deletion, groups, info, reading};
@@ -461,6 +462,15 @@ const QUIPU: &[(Spec, Handler)] = &[
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
+    (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
+    (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES).event('g', "join")
+        .doc("key bytes [GENERATION generation] [MAXSIZE bytes]", "Merges a delta or a whole state"), OnKeys(state::join)),
+    (Spec::new("quipu.state|get", 3, READ).key(2, READS).doc("key", "Reads the value as JSON"), OnKeys(state::get)),
+    (Spec::new("quipu.state|version", 3, READ).key(2, READS).doc("key", "Reads the version"), OnKeys(state::version)),
+    (Spec::new("quipu.state|since", 4, READ).key(2, READS).doc("key version", "Reads what a replica of this version lacks"), OnKeys(state::since)),
+    (Spec::new("quipu.state|generation", -3, READ).key(2, INSPECTS).doc("key [known]", "Names the creation of the key, to detect a removal"), OnKeys(state::generation)),
+    (Spec::new("quipu.state|changes", 4, READ).key(2, READS).doc("key cursor", "Reads the latest deltas"), OnKeys(state::changes)),
+    (Spec::help("quipu.state|help"), OnKeys(|_, _, out| help("quipu.state", out))),
     (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])

@@ -56,7 +56,7 @@ use crate::protocol::{ErrorReply, Result};
 use crate::store::scripts::{LIBRARY_FIELD, Libraries, ScriptFlags};
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
-use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed, Visible};
+use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
 use draft::{Draft, Feed};
 pub(crate) use events::EXPIRED;
@@ -591,6 +591,11 @@ impl Store {
             _ => None,
         };
         length.unwrap_or(0)
+    }
+
+    /// Returns the estimated size of a state of the library, in bytes. Returns 0 for any other key.
+    pub(crate) fn state_size(&self, name: &[u8]) -> usize {
+        self.get(name).and_then(Content::part::<Generations>).map_or(0, Generations::size)
     }
 
     /// Returns the numbers of entries and of consumers in a stream, or zeros if there is none.

@@ -244,6 +244,7 @@ impl Change<'_> {
                 | Self::WriteFields { .. }
                 | Self::Retain { .. }
                 | Self::Chain(_)
+                | Self::Part { change: AnyChange::State(_), .. }
         ) {
             6
         } else if matches!(

@@ -3,7 +3,7 @@
 //! The state is one key's content, below the keyspace. Writes and commands use the store, above it.
 //!
 //! - `string/`, `counter/`: scalars, which every key can have without further memory.
-//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`], and is listed below.
+//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
@@ -21,6 +21,7 @@ pub(crate) mod list;
 mod parts;
 mod scalar_map;
 pub(crate) mod set;
+pub(crate) mod state;
 pub(crate) mod stock;
 pub(crate) mod stream;
 pub(crate) mod string;
@@ -47,6 +48,7 @@ pub(crate) use hll::HllShares;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
+pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
 pub(crate) use string::{Bits, Increments, PartialSums, Scalar, Text, Visible};
 #[cfg(test)]
@@ -66,6 +68,7 @@ macro_rules! with_types {
             List(List) = "list",
             Stream(Stream) = "stream",
             Ids(Ids) = "string",
+            State(Generations) = "state",
             #[cfg(test)]
             Notes(Notes) = "notes",
         }

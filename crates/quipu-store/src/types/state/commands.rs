@@ -1,0 +1,126 @@
+//! `QUIPU.STATE`: joins into a state, and reads it as a version, a delta or JSON.
+
+use quipu_crdt::ReplicaId;
+use quipu_crdt::dynamic::AnyState;
+
+use super::recent::RecentDeltas;
+use super::writes::{join_state, refusal};
+use super::{Generations, encode_for_readers};
+use crate::ordered;
+use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, reply, unsigned};
+use crate::store::Store;
+
+const REMOVED: ErrorReply =
+    ErrorReply::new("REMOVED the state of this generation was deleted, has expired or was replaced");
+const NO_GENERATION: ErrorReply =
+    ErrorReply::new("BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned");
+
+/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes]`: replies whether there were news.
+pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    let mut options = OptionParser(&args[2..]);
+    let mut limit = usize::MAX;
+    while options.has_more() {
+        if let Some(known) = options.value("generation") {
+            check_generation(store, args[0], known)?;
+        } else if let Some(bytes) = options.value("maxsize") {
+            limit = unsigned(bytes, "ERR MAXSIZE must be a number of bytes")?;
+        } else {
+            return Err(ErrorReply::MISUSE);
+        }
+    }
+    reply(out, join_state(store, args[0], args[1], limit)?)
+}
+
+/// `QUIPU.STATE GET key`: replies with the value as JSON.
+pub(crate) fn get(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    reply(out, state_at(store, args[0])?.map(|state| state.to_json(store.now())))
+}
+
+/// `QUIPU.STATE VERSION key`.
+pub(crate) fn version(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    reply(out, state_at(store, args[0])?.map(AnyState::version))
+}
+
+/// `QUIPU.STATE SINCE key version`: replies with what a replica of this version lacks.
+pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    let Some(state) = state_at(store, args[0])? else { return reply(out, Null) };
+    // A delta alone cannot always tell which of its text is deleted.
+    let mut state = state.clone();
+    state.drop_deleted_text();
+    reply(out, state.since(args[1]).map_err(|error| refusal("version", &error))?.encode())
+}
+
+/// `QUIPU.STATE GENERATION key [known]`: replies with the generation, unless the known one was removed.
+pub(crate) fn generation(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    match args {
+        [_] => {}
+        [key, known] => check_generation(store, key, known)?,
+        _ => return Err(ErrorReply::MISUSE),
+    }
+    let creations = creations_at(store, args[0])?;
+    reply(out, (!creations.is_empty()).then(|| name_of(&creations)))
+}
+
+/// `QUIPU.STATE CHANGES key cursor`: replies with a new cursor, and the delta since the given one. The delta
+/// is empty if nothing has changed, and null if the cursor is unknown: the reader then needs `SINCE`.
+pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    let start = store.rng.u64(..);
+    let Some(generations) = store.part::<Generations>(args[0])? else { return reply(out, Null) };
+    let recent = generations.recent.get_or_init(|| RecentDeltas::new(start));
+    let cursor = str::from_utf8(args[1]).ok().and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    let delta = cursor.and_then(|cursor| recent.after(cursor)).and_then(|deltas| joined(&deltas));
+    out.array(2);
+    out.bulk(format!("{:x}", recent.cursor()).as_bytes());
+    reply(out, delta)
+}
+
+/// Returns the join of encoded deltas.
+fn joined(deltas: &[&[u8]]) -> Option<Vec<u8>> {
+    let [first, others @ ..] = deltas else { return Some(Vec::new()) };
+    if others.is_empty() {
+        return Some(first.to_vec());
+    }
+    let mut all = AnyState::decode(first).ok()?;
+    for delta in others {
+        all.merge(&AnyState::decode(delta).ok()?);
+    }
+    Some(encode_for_readers(all))
+}
+
+fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
+    Ok(store.part(key)?.and_then(Generations::visible).map(super::MeasuredState::state))
+}
+
+/// The id by which all sites know the change that created a generation.
+type Creation = (ReplicaId, u64);
+
+fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
+    let dots = store.part(key)?.into_iter().flat_map(Generations::creations);
+    let mut creations: Vec<_> = dots.map(|dot| store.history.wire_id(dot)).collect();
+    ordered::sort(&mut creations);
+    Ok(creations)
+}
+
+/// Fails if this site knows the creation of each named generation, and has none of them any more. A site
+/// that lags or has lost its data cannot tell, and accepts the client's copy.
+fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
+    let known = parse_name(known).filter(|known| !known.is_empty()).ok_or(NO_GENERATION)?;
+    let alive = creations_at(store, key)?;
+    let is_removed = |creation: &Creation| store.knows_change(*creation) && !alive.contains(creation);
+    if known.iter().all(is_removed) { Err(REMOVED) } else { Ok(()) }
+}
+
+/// Returns the name of the generations of a key. It is in hex, because the name of a site can be any text.
+fn name_of(creations: &[Creation]) -> String {
+    let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
+    bytes
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
+}
+
+fn parse_name(name: &[u8]) -> Option<Vec<Creation>> {
+    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+    postcard::from_bytes(&name.chunks(2).map(byte).collect::<Option<Vec<u8>>>()?).ok()
+}

@@ -1,0 +1,248 @@
+//! States of the library `quipu-crdt` in keys: carts, texts, documents and the other types.
+//!
+//! The change that creates a key begins a *generation*, and its dot names that generation. A later delta is
+//! joined into each generation whose creation its author had seen. A removal takes those generations whole,
+//! with any concurrent deltas: a delta makes no sense without the state that it was made for.
+//!
+//! Sites that create a key concurrently each begin a generation, and readers see the join of all. They stay
+//! separate, because a removal may have seen only some of them.
+//!
+//! - `measured.rs`: a state with its size. `recent.rs`: the latest deltas, for readers that follow a key.
+//! - `writes.rs`: joins, copies and dumps. `commands.rs`: `QUIPU.STATE`.
+
+pub(crate) mod commands;
+mod measured;
+mod recent;
+#[cfg(test)]
+mod tests;
+mod writes;
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use quipu_crdt::dynamic::AnyState;
+use quipu_rdb::{mark, put_text};
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::change::FieldSum;
+use super::{ApplyContext, ENTRY, Older, Part};
+use crate::causal::{Author, Dot, History, Sides};
+use crate::collections::{Container, OVERHEAD};
+use measured::MeasuredState;
+use recent::RecentDeltas;
+
+/// The beginning of the string as which `DUMP` and `SAVE` write a state, because Redis has no such type.
+const DUMP_PREFIX: &[u8] = b"QUIPU.STATE\0";
+
+/// The generations of the state under one key.
+#[derive(Clone, Default)]
+pub(crate) struct Generations {
+    all: Vec<Generation>,
+    /// The join of all generations, if there are several.
+    union: Option<MeasuredState>,
+    /// Empty until a reader follows the key, and again after any change that is not a delta.
+    recent: OnceLock<RecentDeltas>,
+}
+
+/// A state, from the creation of its key on.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Generation {
+    created: Dot,
+    content: MeasuredState,
+}
+
+/// A change of a state. The bytes are in the encoding of `quipu_crdt::wire`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum StateChange<'a> {
+    /// Begins a generation.
+    Create(#[serde(borrow)] &'a Bytes),
+    /// Joins a delta into the generations that the author had seen.
+    Join(#[serde(borrow)] &'a Bytes),
+}
+
+impl Generations {
+    /// Returns the estimated size of the encoded state, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.visible().map_or(0, MeasuredState::size)
+    }
+
+    /// Returns the state that readers see.
+    fn visible(&self) -> Option<&MeasuredState> {
+        self.union.as_ref().or_else(|| Some(&self.all.first()?.content))
+    }
+
+    /// Returns the changes that created the generations.
+    fn creations(&self) -> impl Iterator<Item = Dot> {
+        self.all.iter().map(|generation| generation.created)
+    }
+
+    fn of(all: Vec<Generation>) -> Self {
+        let union = all.split_first().filter(|(_, others)| !others.is_empty()).map(|(first, others)| {
+            let mut union = first.content.clone();
+            for other in others {
+                union.merge(&other.content);
+            }
+            union
+        });
+        Self { all, union, recent: OnceLock::new() }
+    }
+
+    /// Adds generations. Those that are known already are joined.
+    fn add(&mut self, new: Vec<Generation>) {
+        if new.is_empty() {
+            return;
+        }
+        let mut all = std::mem::take(&mut self.all);
+        for generation in new {
+            match all.iter_mut().find(|known| known.created == generation.created) {
+                Some(known) => known.content.merge(&generation.content),
+                None => all.push(generation),
+            }
+        }
+        *self = Self::of(all);
+    }
+
+    /// Takes out the generations whose creation passes a test.
+    fn take(&mut self, test: &dyn Fn(Dot) -> bool) -> Vec<Generation> {
+        let taken: Vec<_> = self.all.extract_if(.., |generation| test(generation.created)).collect();
+        if !taken.is_empty() {
+            *self = Self::of(std::mem::take(&mut self.all));
+        }
+        taken
+    }
+
+    fn join_delta(&mut self, bytes: &[u8], author: &Author<'_>) {
+        // A restored store can apply a change again when it has later generations of the same author.
+        let is_later = |dot: Dot| dot.incarnation() == author.dot.incarnation() && dot > author.dot;
+        let is_seen = |dot: Dot| author.has_seen(dot) && !is_later(dot);
+        if !self.has(&is_seen) {
+            return;
+        }
+        let Some(delta) = MeasuredState::decode(bytes) else { return };
+        let seen = self.all.iter_mut().filter(|generation| is_seen(generation.created));
+        for content in seen.map(|generation| &mut generation.content).chain(&mut self.union) {
+            content.merge(&delta);
+        }
+        if let Some(recent) = self.recent.get_mut() {
+            recent.push(bytes);
+        }
+    }
+}
+
+impl Part for Generations {
+    type Change<'a> = StateChange<'a>;
+
+    fn apply(&mut self, change: &StateChange<'_>, cx: &ApplyContext<'_>) {
+        match change {
+            StateChange::Create(bytes) => {
+                let created = cx.author.dot;
+                let generation = MeasuredState::decode(bytes).map(|content| Generation { created, content });
+                self.add(generation.into_iter().collect());
+            }
+            StateChange::Join(bytes) => self.join_delta(bytes, cx.author),
+        }
+    }
+
+    fn apply_beside(
+        &mut self,
+        (older, is_old): Older<'_, Self>,
+        change: &StateChange<'_>,
+        cx: &ApplyContext<'_>,
+    ) {
+        match change {
+            StateChange::Create(_) if is_old(cx.author.dot) => older.apply(change, cx),
+            StateChange::Create(_) => self.apply(change, cx),
+            StateChange::Join(_) => {
+                older.apply(change, cx);
+                self.apply(change, cx);
+            }
+        }
+    }
+
+    fn adds(change: &StateChange<'_>) -> bool {
+        matches!(change, StateChange::Create(_))
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        self.take(&|created| author.has_seen(created));
+    }
+
+    fn encoding(&self, _: &History) -> &'static str {
+        self.visible().map_or("raw", |content| content.state().type_name())
+    }
+
+    fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
+        let state = self.visible().map(MeasuredState::encode).unwrap_or_default();
+        put_text(bytes, &[DUMP_PREFIX, &state].concat());
+        mark::STRING
+    }
+
+    fn memory(&self, _: &History, _: usize) -> usize {
+        let copies = self.all.iter().map(|generation| &generation.content).chain(&self.union);
+        let recent = self.recent.get().map_or(0, RecentDeltas::size);
+        copies.map(|content| ENTRY + content.size()).sum::<usize>() + recent
+    }
+
+    #[cfg(test)]
+    fn dump(&self, history: &History) -> String {
+        let all = self.all.iter().map(|one| (history.wire_id(one.created), one.content.encode()));
+        format!("{:?} {:?}", super::sorted(all), self.visible().map(MeasuredState::encode))
+    }
+}
+
+impl Container for Generations {
+    type Snapshot<'a> = Cow<'a, [Generation]>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.creations().any(test)
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
+        Self::of(self.take(is_old))
+    }
+
+    fn join(&mut self, other: Self) {
+        self.add(other.all);
+    }
+
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
+        self.take(&|created| sides.theirs.has(created) && !other.has(&|dot| dot == created));
+        let is_alive = |created: Dot| !sides.ours.has(created) || self.has(&|dot| dot == created);
+        let theirs = other.all.iter().filter(|generation| is_alive(generation.created)).cloned().collect();
+        self.add(theirs);
+    }
+
+    /// All generations are in cell 0.
+    fn end(&self) -> usize {
+        1
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        self.snapshot(cell..cell + 1).iter().map(|generation| OVERHEAD + generation.content.size()).sum()
+    }
+
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
+        Cow::Borrowed(if cells.contains(&0) { &self.all } else { &[] })
+    }
+
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
+        let renamed = |old: Generation| Generation { created: name(old.created), ..old };
+        self.add(snapshot.into_owned().into_iter().map(renamed).collect());
+    }
+}
+
+/// Encodes a state or a delta without its deleted text.
+fn encode_for_readers(mut state: AnyState) -> Vec<u8> {
+    state.drop_deleted_text();
+    state.encode()
+}

@@ -1,0 +1,91 @@
+//! The writes of states: joins, copies and restored dumps.
+
+use quipu_crdt::dynamic::{AnyError, AnyState};
+use quipu_crdt::wire::DecodeError;
+use quipu_rdb::Value;
+use serde_bytes::Bytes;
+
+use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
+use crate::format::STATES;
+use crate::protocol::{ErrorReply, Result};
+use crate::store::{Portable, Store};
+use crate::types::{AnyChange, Change};
+
+/// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only the news are
+/// written. Returns false if there are none.
+pub(super) fn join_state(store: &mut Store, key: &[u8], bytes: &[u8], limit: usize) -> Result<bool> {
+    require_format(store)?;
+    let current = store.part(key)?.and_then(Generations::visible);
+    let delta = AnyState::decode(bytes).map_err(|error| refusal("delta", &error))?;
+    let Some(current) = current else {
+        if delta.is_bottom() {
+            return Ok(false);
+        }
+        let state = encode_for_readers(delta);
+        if state.len() > limit {
+            return Err(too_large(state.len(), limit));
+        }
+        store.refresh(key);
+        write(store, key, StateChange::Create(Bytes::new(&state)));
+        return Ok(true);
+    };
+    let Some(mut news) = current.state().news(&delta).map_err(|error| refusal("delta", &error))? else {
+        return Ok(false);
+    };
+    news.drop_deleted_text();
+    let encoded = news.encode();
+    if let Some(size) = current.excess(&news, encoded.len(), limit) {
+        return Err(too_large(size, limit));
+    }
+    write(store, key, StateChange::Join(Bytes::new(&encoded)));
+    Ok(true)
+}
+
+/// Returns the reply for a delta or a version that the library has refused. `what` names the argument.
+pub(super) fn refusal(what: &str, error: &AnyError) -> ErrorReply {
+    // The names of parts are users' text, and an error reply is one line.
+    let cause = error.to_string().replace(char::is_control, " ");
+    match error {
+        AnyError::Mismatch { .. } | AnyError::Decode(DecodeError::Kind { .. } | DecodeError::Parameters) => {
+            format!("WRONGTYPE the key holds a state of another type: {cause}")
+        }
+        _ => format!("BADSTATE the {what} is damaged or not from quipu-crdt: {cause}"),
+    }
+    .into()
+}
+
+fn too_large(size: usize, limit: usize) -> ErrorReply {
+    format!("TOOLARGE the state would take {size} bytes, and the limit is {limit}").into()
+}
+
+fn require_format(store: &Store) -> Result {
+    store.require(STATES, "states")
+}
+
+fn write(store: &mut Store, key: &[u8], change: StateChange<'_>) {
+    store.change(&Change::Part { key: Bytes::new(key), change: AnyChange::State(change) });
+}
+
+/// Returns the state in a value of `RESTORE`, if `DUMP` or `SAVE` has written one there.
+fn dumped_state(value: &Value) -> Option<AnyState> {
+    let Value::String(text) = value else { return None };
+    AnyState::decode(text.strip_prefix(DUMP_PREFIX)?).ok()
+}
+
+impl Portable for Generations {
+    fn copy_to(&self, store: &mut Store, key: &[u8]) {
+        if let Some(content) = self.visible() {
+            write(store, key, StateChange::Create(Bytes::new(&content.encode())));
+        }
+    }
+
+    fn check_dump(store: &Store, value: &Value) -> Result {
+        if dumped_state(value).is_some() { require_format(store) } else { Ok(()) }
+    }
+
+    fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
+        let state = encode_for_readers(dumped_state(value)?);
+        write(store, key, StateChange::Create(Bytes::new(&state)));
+        Some(())
+    }
+}
