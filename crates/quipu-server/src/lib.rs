@@ -114,7 +114,7 @@ pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
 pub use config::url::{Location, ServerUrl};
 pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};
 pub use error::StartError;
-pub use http::serve_router;
+pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};
 pub use logging::Level;
 use logging::Logger;
 pub use net::pem::certificate_problem;

@@ -177,8 +177,8 @@ impl Session {
         Ok(())
     }
 
-    /// Makes the client act as a user whose password it has given.
-    pub(super) fn log_in(&mut self, user: String) {
+    /// Makes the client act as a user whose password it has given, or for which it has a token.
+    pub(crate) fn log_in(&mut self, user: String) {
         self.client.profile.user.replace(user);
         self.is_authorized = true;
     }
@@ -261,6 +261,23 @@ impl Session {
     ) -> commands::Result<()> {
         self.subscriptions.change(server, call, self.transaction.is_running(), &mut self.out)?;
         self.has_messages = true;
+        self.show_state();
+        Ok(())
+    }
+
+    /// Joins a channel for a client over HTTP, without a confirmation. Fails with the error reply.
+    pub(crate) fn subscribe(&mut self, server: &mut Server, channel: &[u8]) -> Result<(), String> {
+        if !server
+            .acl
+            .users()
+            .get(&self.client.user())
+            .is_some_and(|user| user.allows_channel(channel, false))
+        {
+            return Err("NOPERM this user has no permissions to access the channel".to_owned());
+        }
+        // As in a transaction, no home is asked, so nothing waits.
+        let call = SubscriptionCall { kind: TopicKind::Channel, joins: true, names: &[channel] };
+        self.subscriptions.change(server, call, true, &mut Writer::default())?;
         self.show_state();
         Ok(())
     }

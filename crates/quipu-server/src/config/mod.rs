@@ -274,6 +274,14 @@ pub(crate) struct Tunables {
     pub(crate) tcp_keepalive: u16,
     /// `http-timeout`, in seconds.
     pub(crate) http_timeout: u32,
+    /// `http-client-rate`: the requests per second of a client with a token. 0 disables each of these limits.
+    pub(crate) http_client_rate: u64,
+    /// `http-client-streams`: the event streams of a client with a token.
+    pub(crate) http_client_streams: u64,
+    /// `http-key-rate`: the writes per second that all clients with tokens make to one key.
+    pub(crate) http_key_rate: u64,
+    /// `http-max-key-size`: the size of a state, and of any key that a token writes, in bytes.
+    pub(crate) http_max_key_size: u64,
     /// `proto-max-bulk-len`, in bytes.
     pub(crate) max_bulk: usize,
     /// `busy-reply-threshold`: the time for which commands wait for a script, in milliseconds.
@@ -292,6 +300,10 @@ impl Default for Tunables {
             idle_timeout: 0,
             tcp_keepalive: 300,
             http_timeout: 60,
+            http_client_rate: 100,
+            http_client_streams: 32,
+            http_key_rate: 1000,
+            http_max_key_size: 1 << 20,
             max_bulk: 512 << 20,
             script_timeout: 5000,
             master_name: "mymaster".to_owned(),

@@ -101,6 +101,8 @@ pub struct Http {
     pub metrics: Option<SocketAddr>,
     /// Origins whose pages may use the server, such as `https://shop.example`.
     pub origins: Vec<String>,
+    /// The secrets with which tokens may be signed. There are two while one replaces the other.
+    pub token_secrets: Vec<String>,
 }
 
 impl Http {

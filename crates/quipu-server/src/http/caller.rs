@@ -12,7 +12,7 @@ use super::json::{Reply, conversion_size, read_replies};
 use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
 use crate::client::connection::Connection;
 use crate::client::session::Session;
-use crate::net::resp::Writer;
+use crate::net::resp::{Writer, encode};
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::registry::{Buffer, Client, Outgoing};
 use crate::server::{Server, ServerHandle};
@@ -51,6 +51,15 @@ impl CallerHandle {
         read_replies(&replies.await.unwrap_or_default())
     }
 
+    /// Runs a job that can fail, and returns its result.
+    pub(super) fn perform<T: Send + 'static>(
+        &self,
+        job: impl AsyncFnOnce(&mut HttpClient) -> Result<T, Problem> + Send + 'static,
+    ) -> impl Future<Output = Result<T, Problem>> + Send {
+        let gone = |_| Err(Problem::of_reply("TIMEOUT the connection was closed"));
+        self.submit(job).flatten().map(move |result| result.unwrap_or_else(gone))
+    }
+
     pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
         let result = self.submit(async move |caller| query(&mut caller.server.borrow_mut())).await;
         result.await.unwrap_or_default()
@@ -87,6 +96,23 @@ impl HttpClient {
             _ if self.session.is_authorized() => Ok(is_open),
             _ => Err(Problem::no_password()),
         }
+    }
+
+    /// Executes one command.
+    pub(super) async fn call(&mut self, args: &[&[u8]]) -> Reply {
+        read_replies(&self.run(encode(args)).await).pop().unwrap_or(Reply::Null)
+    }
+
+    /// Executes encoded commands as a pipeline. The first error reply is a problem.
+    pub(super) async fn call_all<const N: usize>(
+        &mut self,
+        commands: [Vec<u8>; N],
+    ) -> Result<[Reply; N], Problem> {
+        let replies = read_replies(&self.run(commands.concat()).await);
+        if let Some(Reply::Error(error)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+            return Err(Problem::of_reply(error));
+        }
+        replies.try_into().map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
     }
 
     /// Executes commands, and returns their replies once they need not wait for the WAL any more.

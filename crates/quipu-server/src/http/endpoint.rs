@@ -18,7 +18,9 @@ use serde_json::{Map, Value};
 
 use super::caller::CallerHandle;
 use super::json::{Reply, Text};
+use super::permits::Permits;
 use super::problem::Problem;
+use super::token::{Grant, Right};
 use crate::net::resp::encode;
 
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
@@ -46,6 +48,7 @@ pub(super) struct HttpCall {
     parts: Vec<Vec<u8>>,
     /// The id of an event that must count once, however often it is repeated.
     id: Option<Vec<u8>>,
+    grant: Option<Arc<Grant>>,
 }
 
 impl HttpCall {
@@ -57,11 +60,22 @@ impl HttpCall {
             caller: request.extensions().get::<CallerHandle>().cloned().expect("the connection adds it"),
             parts: parts.collect(),
             id: request.headers().get("idempotency-key").map(|id| id.as_bytes().to_vec()),
+            grant: request.extensions().get().cloned().expect("the connection adds it"),
         }
     }
 
     pub(super) fn id(&self) -> Option<&[u8]> {
         self.id.as_deref()
+    }
+
+    /// Returns the request's token, if it has one.
+    pub(super) fn grant(&self) -> Option<Arc<Grant>> {
+        self.grant.clone()
+    }
+
+    /// Fails if the request has a token that lacks a right for a key.
+    pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), Problem> {
+        Ok(self.grant.as_ref().map_or(Ok(()), |grant| grant.require(right, key))?)
     }
 
     pub(super) fn key(&self) -> &[u8] {
@@ -88,8 +102,21 @@ impl HttpCall {
         self.run(&[&[name.as_bytes()], &parts[..], more].concat()).await
     }
 
-    /// Executes a command. An error reply is a problem.
+    /// Executes a command, if the request's token permits it. An error reply is a problem.
     pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
+        if let Some(grant) = self.grant() {
+            let owned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
+            let check = self.caller.perform(async move |caller| {
+                let args: Vec<&[u8]> = owned.iter().map(Vec::as_slice).collect();
+                Ok(Permits::new(&grant).check(caller, &args).await?)
+            });
+            check.await?;
+        }
+        self.run_unchecked(args).await
+    }
+
+    /// Executes a command for which the caller has [required](Self::require) the right.
+    pub(super) async fn run_unchecked(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
         match self.caller.run(encode(args)).await.pop() {
             Some(Reply::Error(error)) => Err(Problem::of_call(args, &error)),
             reply => Ok(reply.unwrap_or(Reply::Null)),
@@ -222,6 +249,8 @@ fn query(uri: &Uri) -> Value {
             None => _ = map.insert(name, value),
         }
     }
+    // The token is no input of an endpoint.
+    map.remove("token");
     Value::Object(map)
 }
 

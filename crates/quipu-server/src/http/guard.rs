@@ -1,16 +1,17 @@
-//! The checks before a request is served: pages of other origins, and the password.
+//! The checks before a request is served: pages of other origins, and the password or the token.
 //!
 //! A browser sends requests for any page that it shows. It names the page's origin, except in a GET request
 //! of the same origin. A page can make its own host name lead to this server (DNS rebinding), so without a
 //! password only addresses and `localhost` are accepted as the server's name.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
-    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION,
-    CACHE_CONTROL, HOST, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
+    ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CACHE_CONTROL, HOST, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -18,7 +19,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::caller::CallerHandle;
+use super::permits::{admit_requests, max_key_size};
 use super::problem::Problem;
+use super::token::{Grant, is_token};
+use crate::acl::DEFAULT;
+use crate::clock;
 use crate::net::resp::encode;
 
 /// The paths that everybody may use. They reveal nothing about the data.
@@ -29,10 +34,11 @@ const ALWAYS: [(HeaderName, &str); 3] =
     [(CACHE_CONTROL, "no-store"), (VARY, "Origin"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
 
 /// The headers of a response to a page of another origin that may use the server.
-const TO_PAGES: [(HeaderName, &str); 4] = [
+const TO_PAGES: [(HeaderName, &str); 5] = [
     (ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
     (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, Idempotency-Key, Last-Event-ID"),
     (ACCESS_CONTROL_ALLOW_METHODS, "DELETE, GET, PATCH, POST, PUT"),
+    (ACCESS_CONTROL_EXPOSE_HEADERS, "Retry-After"),
     (ACCESS_CONTROL_MAX_AGE, "600"),
 ];
 
@@ -45,11 +51,27 @@ pub(super) struct Rules {
     pub(super) is_for_metrics: bool,
     /// True if only programs on this machine can reach the address.
     pub(super) is_local: bool,
+    pub(super) token_secrets: Vec<String>,
 }
+
+/// The limits of a request that may be served.
+#[derive(Default)]
+pub(super) struct Clearance {
+    /// The request's token, if it has one.
+    pub(super) grant: Option<Arc<Grant>>,
+    /// The maximum size of the body with that token, in bytes.
+    pub(super) max_body: Option<usize>,
+}
+
+/// The ratio of a token's largest body to its largest key. A state is sent in base64, with deleted text.
+const BODY_PER_KEY_SIZE: usize = 4;
+
+/// The body that a token may send however small its keys are, in bytes.
+const MIN_BODY_LIMIT: usize = 64 << 10;
 
 impl Rules {
     /// Checks a request, and logs in.
-    pub(super) async fn admit(&self, request: &Request, caller: &CallerHandle) -> Result<(), Problem> {
+    pub(super) async fn admit(&self, request: &Request, caller: &CallerHandle) -> Result<Clearance, Problem> {
         let headers = request.headers();
         let host = text(headers, &HOST).or_else(|| request.uri().authority().map(Authority::as_str));
         let host = host.unwrap_or_default();
@@ -64,7 +86,10 @@ impl Rules {
             ));
         }
         if OPEN.contains(&request.uri().path()) {
-            return Ok(());
+            return Ok(Clearance::default());
+        }
+        if let Some(token) = self.token_in(request) {
+            return self.admit_token(token, request.uri().path(), caller).await;
         }
         let needs_name = if self.is_for_metrics {
             self.is_local
@@ -73,15 +98,58 @@ impl Rules {
             let login = caller.submit(async |caller| caller.log_in(command.unwrap_or_default()).await).await;
             login.await.map_err(|_| Problem::no_password())??
         };
+        if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/") {
+            // Tokens would restrict nobody if a page could leave its own out.
+            return Err(Problem::of_reply("BADTOKEN this server has no password, and requires a token"));
+        }
         let is_named = || self.origins.iter().any(|origin| origin.ends_with(&format!("://{host}")));
         if !needs_name || is_safe(host) || is_named() {
-            return Ok(());
+            return Ok(Clearance::default());
         }
         Err(Problem::new(
             StatusCode::FORBIDDEN,
             format!("`{host}` could be the name of a malicious page"),
             "use `localhost` or the server's address in the URL, or set a password with --requirepass",
         ))
+    }
+
+    /// Returns the token in the header `Authorization` or in the query, since `EventSource` sends no headers.
+    fn token_in<'a>(&self, request: &'a Request) -> Option<&'a str> {
+        let header = text(request.headers(), &AUTHORIZATION).and_then(|header| header.split_once(' '));
+        let bearer = header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        let mut query = request.uri().query().unwrap_or_default().split('&');
+        let in_query = query.find_map(|pair| pair.strip_prefix("token="));
+        match (self.is_for_metrics, self.token_secrets.is_empty()) {
+            (true, _) => None,
+            // A password can have any form.
+            (false, true) => in_query.filter(|token| is_token(token)),
+            (false, false) => {
+                bearer.map(|(_, token)| token.trim()).filter(|token| is_token(token)).or(in_query)
+            }
+        }
+    }
+
+    /// Checks a token and its client's rate, and logs in as the default user. Endpoints check the rights.
+    async fn admit_token(
+        &self,
+        token: &str,
+        path: &str,
+        caller: &CallerHandle,
+    ) -> Result<Clearance, Problem> {
+        let grant = Arc::new(Grant::verify(token, &self.token_secrets, clock::wall() / 1000)?);
+        if !path.starts_with("/v1/") || path == "/v1/commands" {
+            return Err(Problem::of_reply("NOPERM the token does not allow this path"));
+        }
+        let clearance = caller.perform(async move |caller| {
+            let server = &mut *caller.server.borrow_mut();
+            admit_requests(server, &grant, 1)?;
+            caller.session.reset(server);
+            caller.session.out().is_resp3 = true;
+            caller.session.log_in(DEFAULT.to_owned());
+            let max_body = max_key_size(server).saturating_mul(BODY_PER_KEY_SIZE).max(MIN_BODY_LIMIT);
+            Ok(Clearance { grant: Some(grant), max_body: Some(max_body) })
+        });
+        clearance.await
     }
 
     fn allows(&self, origin: &str) -> bool {

@@ -52,6 +52,31 @@ impl<'de> Deserialize<'de> for Text {
     }
 }
 
+/// Bytes in base64, with padding.
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "String")]
+pub(super) struct Base64(pub(super) Vec<u8>);
+
+impl Base64 {
+    /// Returns the bytes of a reply, if it is a byte string.
+    pub(super) fn of(reply: Reply) -> Option<Self> {
+        reply.text().map(|text| Self(text.0))
+    }
+}
+
+impl Serialize for Base64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let invalid = |error| D::Error::custom(format!("expected bytes in base64: {error}"));
+        STANDARD.decode(String::deserialize(deserializer)?).map(Self).map_err(invalid)
+    }
+}
+
 /// A number. Where JavaScript would round it, as beyond 2^53, it is a text with all digits.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 #[schemars(with = "NumberForm")]

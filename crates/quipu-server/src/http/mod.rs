@@ -5,9 +5,12 @@
 //!
 //! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: endpoints and their requests. `json.rs`, `problem.rs`: replies and errors as JSON.
-//! - `data_types.rs`, `commands.rs`, `events.rs`, `status.rs`, `openapi.rs`: the endpoints.
+//! - `token.rs`: signed tokens. `permits.rs`: their commands and limits.
+//! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
+//!   `openapi.rs`: the endpoints. `watch.rs`: a stream of events. `values.rs`: the event of a key.
 //!
-//! Imports: `client`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `status`, `tasks`.
+//! Imports: `acl`, `client`, `clock`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `status`,
+//! `tasks`.
 
 mod caller;
 mod commands;
@@ -17,9 +20,16 @@ mod events;
 mod guard;
 mod json;
 mod openapi;
+mod permits;
+mod presence;
 mod problem;
+mod sources;
+mod states;
 mod status;
 mod timeouts;
+mod token;
+mod values;
+mod watch;
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -42,9 +52,10 @@ use tower_service::Service as _;
 
 use self::caller::{CallerHandle, HttpClient};
 use self::endpoint::Endpoint;
-use self::guard::Rules;
-use self::problem::Problem;
+use self::guard::{Clearance, Rules};
+use self::problem::{ErrorCode, Problem};
 use self::timeouts::{TimedWriter, read_body};
+pub use self::token::{Claims, MIN_TOKEN_SECRET};
 use crate::config::network::Http;
 use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};
@@ -68,6 +79,8 @@ pub(crate) struct HttpListener {
 
 fn endpoints() -> Vec<Endpoint> {
     let mut all = data_types::endpoints();
+    all.extend(states::endpoints());
+    all.extend([sources::endpoint(), presence::endpoint()]);
     all.extend([commands::endpoint(), events::endpoint(), openapi::endpoint()]);
     all.extend(status::endpoints());
     all
@@ -92,7 +105,12 @@ pub(crate) async fn listen(
             (endpoints(), http.origins.clone(), "openapi.json")
         };
         lines.push(format!("http   {scheme}://{address}/{path}"));
-        let rules = Rules { origins, is_for_metrics, is_local: address.ip().is_loopback() };
+        let rules = Rules {
+            origins,
+            is_for_metrics,
+            is_local: address.ip().is_loopback(),
+            token_secrets: http.token_secrets.clone(),
+        };
         listeners.push(HttpListener { listener, router: endpoint::router(&endpoints), rules });
     }
     Ok((listeners, lines))
@@ -124,9 +142,15 @@ impl HttpListener {
         let (handle, jobs) = CallerHandle::channel();
         let respond = |request: hyper::Request<Incoming>| -> Responding {
             let response = Rc::clone(&self).respond(request, handle.clone(), Rc::clone(&client), limit);
-            Box::pin(response.map(Ok))
+            let server = Rc::clone(&server);
+            Box::pin(response.map(move |response| {
+                if let Some(ErrorCode(code)) = response.extensions().get() {
+                    server.borrow_mut().http.note_error(code);
+                }
+                Ok(response)
+            }))
         };
-        let mut caller = HttpClient::new(server, &client);
+        let mut caller = HttpClient::new(Rc::clone(&server), &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
         let has_panicked = tokio::select! {
             () = converse(reader, writer, limit, &respond) => false,
@@ -153,9 +177,10 @@ impl HttpListener {
             if Rules::is_preflight(&request) {
                 return Ok(StatusCode::NO_CONTENT.into_response());
             }
-            self.rules.admit(&request, &caller).await?;
+            let Clearance { grant, max_body } = self.rules.admit(&request, &caller).await?;
             let (mut head, body) = request.into_parts();
-            head.extensions.insert(read_body(body, timeout, buffers).await?);
+            head.extensions.insert(read_body(body, max_body, timeout, buffers).await?);
+            head.extensions.insert(grant);
             head.extensions.insert(caller);
             let Ok(response) =
                 self.router.clone().call(hyper::Request::from_parts(head, Body::empty())).await;

@@ -36,11 +36,12 @@ fn describe(endpoints: &[Endpoint]) -> Value {
         "openapi": "3.1.0",
         "info": { "title": "Quipu", "version": env!("CARGO_PKG_VERSION"), "description": ABOUT },
         "paths": paths,
-        "security": [{}, { "bearer": [] }, { "basic": [] }],
+        "security": [{}, { "bearer": [] }, { "basic": [] }, { "token": [] }],
         "components": {
             "schemas": schemas,
             "securitySchemes": {
-                "bearer": { "type": "http", "scheme": "bearer", "description": "The password of the server." },
+                "bearer": { "type": "http", "scheme": "bearer", "description": "The password of the server, or a signed token (JWT, HS256)." },
+                "token": { "type": "apiKey", "in": "query", "name": "token", "description": "A signed token." },
                 "basic": { "type": "http", "scheme": "basic", "description": "A user, such as `default`, and its password." },
             },
             "responses": {

@@ -32,7 +32,7 @@ const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds 
 const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
 /// The status and the cure for errors that begin with a text. The first match applies.
-const CURES: [(&str, u16, &str); 28] = [
+const CURES: [(&str, u16, &str); 35] = [
     (TOO_LARGE, 507, "read less in one request, or raise client-output-buffer-limit"),
     (
         "WRONGTYPE",
@@ -42,6 +42,17 @@ const CURES: [(&str, u16, &str); 28] = [
     ("NOAUTH", 401, PASSWORD),
     ("WRONGPASS", 401, PASSWORD),
     ("ERR AUTH <password> called without", 401, "omit the password"),
+    (
+        "BADTOKEN",
+        401,
+        "send a JWT that is signed with HS256 and the server's --token-secret, as `quipu token` makes",
+    ),
+    ("EXPIRED", 401, "get a new token from the application's server"),
+    ("NOPERM the token", 403, "sign a token whose `read` or `write` matches the key, or use the password"),
+    ("RATELIMIT", 429, "try again in a second, or raise the setting"),
+    ("TOOLARGE", 413, "send or keep less, or raise the setting http-max-key-size; nothing was changed"),
+    ("BADSTATE", 400, "send the bytes as quipu-crdt returned them; nothing was changed"),
+    ("REMOVED", 410, "discard the local copy, or send it without `generation` to create the key again"),
     ("NOPERM", 403, "log in as a user who may do this"),
     ("OOM", 507, "remove something, or raise --maxmemory"),
     ("READONLY", 403, "write at a site that accepts writes"),
@@ -110,6 +121,17 @@ impl Problem {
     }
 }
 
+/// An error reply is a problem.
+impl From<String> for Problem {
+    fn from(error: String) -> Self {
+        Self::of_reply(&error)
+    }
+}
+
+/// The extension of a response that has the code of its problem, for the metrics.
+#[derive(Clone)]
+pub(super) struct ErrorCode(pub(super) String);
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response<Body> {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -119,10 +141,17 @@ impl IntoResponse for Problem {
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         if status == StatusCode::UNAUTHORIZED {
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"quipu\", Bearer"));
+            // A browser answers `Basic` with a dialog, which is no use to a page with a token.
+            let is_for_token = matches!(self.code.as_deref(), Some("BADTOKEN" | "EXPIRED"));
+            let challenge =
+                if is_for_token { "Bearer error=\"invalid_token\"" } else { "Basic realm=\"quipu\", Bearer" };
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
         }
-        if status == StatusCode::SERVICE_UNAVAILABLE {
+        if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        if let Some(code) = self.code {
+            response.extensions_mut().insert(ErrorCode(code));
         }
         response
     }

@@ -28,9 +28,10 @@ const MAX_JOINED: usize = 64 << 10;
 /// A body gets one more second for this many bytes, so that a slow upload completes and a trickle does not.
 const BYTES_PER_SECOND: usize = 1 << 10;
 
-/// Reads a whole body, and counts it as the client's input.
+/// Reads a whole body, and counts it as the client's input. A token has a `max_body` of its own, in bytes.
 pub(super) async fn read_body(
     mut body: Body,
+    max_body: Option<usize>,
     timeout: Duration,
     buffers: &Buffers,
 ) -> Result<Bytes, Problem> {
@@ -49,6 +50,9 @@ pub(super) async fn read_body(
             Problem::new(StatusCode::BAD_REQUEST, detail, "send as many bytes as Content-Length says")
         })?;
         let data = frame.data_ref().map_or(&[][..], |data| data);
+        if let Some(max) = max_body.filter(|max| bytes.len() + data.len() > *max) {
+            return Err(Problem::of_reply(&format!("TOOLARGE with a token, a body may have {max} bytes")));
+        }
         if bytes.len() + data.len() > MAX_BODY {
             return Err(too_large(format!("the body has more than {MAX_BODY} bytes")));
         }

@@ -42,3 +42,26 @@ impl Rates {
         is_due
     }
 }
+
+/// The counts of the HTTP API since the start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HttpCounters {
+    /// The open event streams.
+    pub(crate) streams: u64,
+    pub(crate) event_bytes: u64,
+    /// The requests that were refused with each code of [`Self::REFUSALS`].
+    pub(crate) refusals: [u64; Self::REFUSALS.len()],
+}
+
+impl HttpCounters {
+    /// The codes of the errors that tokens, limits and states cause.
+    pub(crate) const REFUSALS: [&str; 7] =
+        ["BADSTATE", "BADTOKEN", "EXPIRED", "NOPERM", "RATELIMIT", "REMOVED", "TOOLARGE"];
+
+    /// Counts a request that failed with an error code.
+    pub(crate) fn note_error(&mut self, code: &str) {
+        if let Some(at) = Self::REFUSALS.iter().position(|known| *known == code) {
+            self.refusals[at] += 1;
+        }
+    }
+}

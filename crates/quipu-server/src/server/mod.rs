@@ -2,12 +2,13 @@
 //!
 //! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
 //! - `users.rs`: users and their permissions. `replicated.rs`: the users and functions of all ranges.
-//! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to.
+//! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
 //! `shard`, `slots`, `tasks`.
 
 pub(crate) mod handle;
+pub(crate) mod quotas;
 mod replicated;
 pub(crate) mod sentinel;
 pub(crate) mod shards;
@@ -26,7 +27,7 @@ use crate::clock;
 use crate::cluster::Ranges;
 use crate::config::Tunables;
 use crate::metrics::command_stats::CommandStats;
-use crate::metrics::counters::Counters;
+use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
 use crate::net::pem::certificate_problem;
@@ -38,6 +39,7 @@ use crate::registry::Client;
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
+use quotas::Quotas;
 use replicated::Merged;
 use sentinel::Sentinel;
 pub(crate) use shards::Shards;
@@ -54,6 +56,8 @@ pub(crate) struct Server {
     pub(crate) monitors: Monitors,
     pub(crate) slow: SlowLog,
     pub(crate) command_stats: CommandStats,
+    pub(crate) http: HttpCounters,
+    pub(crate) quotas: Quotas,
     pub(crate) startup: Startup,
     /// Takes connections from threads of this process, each with the user that it is logged in as.
     pub(crate) own_connections: mpsc::Sender<(UnixStream, String)>,
@@ -94,6 +98,8 @@ impl Server {
             monitors: Monitors::default(),
             slow: SlowLog::default(),
             command_stats: CommandStats::default(),
+            http: HttpCounters::default(),
+            quotas: Quotas::default(),
             startup,
             own_connections,
             stop: Rc::default(),
@@ -150,6 +156,7 @@ impl Server {
         global.pause.tick();
         global.clients.enforce_budget(global.config.max_memory);
         if global.counters.rates.measure(clock::steady(), [commands, input, output]) {
+            self.quotas.forget_idle(clock::steady());
             global.clients.check_buffers(global.config.max_memory);
             global.clients.close_idle(self.tunables.idle_timeout, &|client| self.monitors.contains(client));
         }

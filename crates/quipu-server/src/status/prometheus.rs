@@ -8,6 +8,7 @@ use quipu_store::{Policy, RaceKind};
 
 use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
+use crate::metrics::counters::HttpCounters;
 use crate::metrics::process::cpu_time;
 use crate::registry::Client;
 use crate::server::{Server, Shards};
@@ -40,6 +41,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     let mut page = Page::default();
     totals(server, &mut page);
     calls(&server.command_stats, &mut page);
+    http(&server.http, &mut page);
     replication(server, &mut page);
     clocks(&server.shards, &mut page);
     race_counts(&server.shards, &mut page);
@@ -127,6 +129,15 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
     }
     page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands")
         .value(format!("{:.2}", cpu_time("thread-self").iter().sum::<f64>()));
+}
+
+fn http(counters: &HttpCounters, page: &mut Page) {
+    page.metric("quipu_http_event_streams", "Open streams of server-sent events").value(counters.streams);
+    page.metric("quipu_http_event_bytes_total", "Bytes of server-sent events").value(counters.event_bytes);
+    page.metric("quipu_http_refusals_total", "HTTP requests refused for a token, a limit or a state");
+    for (code, count) in HttpCounters::REFUSALS.iter().zip(counters.refusals) {
+        page.labelled("code", code, count);
+    }
 }
 
 /// Writes the number of calls of each command, their time, and how long the timed ones took.

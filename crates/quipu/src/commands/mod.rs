@@ -22,6 +22,7 @@ mod search_rows;
 mod serve;
 mod sites;
 mod test;
+mod token;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -57,6 +58,7 @@ pub enum Command {
     Backup(backup::BackupCommand),
     Import(import::ImportCommand),
     Repair(repair::RepairCommand),
+    Token(token::TokenCommand),
     Test(Box<test::TestCommand>),
     Challenge(Box<challenge::ChallengeCommand>),
     Demo(demo::DemoCommand),
@@ -88,6 +90,7 @@ impl Cli {
             Command::Backup(command) => return command.run(),
             Command::Import(command) => return command.run(),
             Command::Repair(command) => return command.run(),
+            Command::Token(command) => return command.run(),
             Command::Test(command) => command.run()?,
             Command::Challenge(command) => command.run()?,
             Command::Demo(command) => command.run()?,

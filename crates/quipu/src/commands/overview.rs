@@ -9,7 +9,7 @@ use super::Command;
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Learn", &["learn", "challenge", "demo", "compare"]),
     ("Test distributed systems", &["test", "explore", "replay", "analyze", "search", "rates", "node"]),
-    ("Run the server", &["serve", "import", "backup", "repair"]),
+    ("Run the server", &["serve", "import", "backup", "repair", "token"]),
     ("Operate a cluster", &["members", "doctor", "forget", "home", "move"]),
 ];
 

@@ -13,7 +13,7 @@ use crate::{Site, TIMEOUT, TempDir, wait_for};
 pub(crate) struct Response {
     status: u16,
     head: String,
-    body: Value,
+    pub(crate) body: Value,
 }
 
 impl Site {
@@ -27,7 +27,7 @@ impl Site {
     }
 
     /// Sends a request such as `GET /health`, with more lines of its head and a body.
-    fn request(&self, line: &str, head: &str, body: &str) -> Response {
+    pub(crate) fn request(&self, line: &str, head: &str, body: &str) -> Response {
         request(self.http_port("openapi.json"), line, head, body)
     }
 
@@ -60,14 +60,14 @@ fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
 }
 
 /// The events of a stream.
-struct Events(BufReader<TcpStream>);
+pub(crate) struct Events(BufReader<TcpStream>);
 
 impl Events {
-    fn open(site: &Site, query: &str) -> Self {
+    pub(crate) fn open(site: &Site, query: &str) -> Self {
         Self(open(site.http_port("openapi.json"), &format!("GET /v1/events?{query}"), "", ""))
     }
 
-    fn next(&mut self) -> Value {
+    pub(crate) fn next(&mut self) -> Value {
         let mut line = String::new();
         while !line.starts_with("data: ") {
             line.clear();

@@ -47,6 +47,7 @@ mod settings;
 mod shared_log;
 mod sites;
 mod slow_link;
+mod states;
 mod stock;
 mod streams;
 mod tls;

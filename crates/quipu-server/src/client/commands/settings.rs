@@ -92,6 +92,12 @@ const SETTINGS: &[Setting] = &[
         let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
         ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some())
     }),
+    number!("http-client-rate", 0, tunables.http_client_rate),
+    number!("http-client-streams", 0, tunables.http_client_streams),
+    number!("http-key-rate", 0, tunables.http_key_rate),
+    setting("http-max-key-size", |server| server.tunables.http_max_key_size.to_string(), |server, value| {
+        size(value).map(|bytes| server.tunables.http_max_key_size = bytes).ok_or("argument must be a memory value")
+    }),
     number!("http-timeout", 1, tunables.http_timeout),
     setting("lfu-decay-time", |server| store(server).keys.counting()[1].to_string(), set_counting::<1>),
     setting("lfu-log-factor", |server| store(server).keys.counting()[0].to_string(), set_counting::<0>),

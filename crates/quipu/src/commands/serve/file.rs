@@ -20,7 +20,8 @@ use crate::exit::Exit;
 const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
 
 /// Settings whose values can be any text, and are never shown.
-pub(super) const CREDENTIALS: [&str; 4] = ["masterauth", "masteruser", "requirepass", "secret"];
+pub(super) const CREDENTIALS: [&str; 5] =
+    ["masterauth", "masteruser", "requirepass", "secret", "token-secret"];
 
 /// The maximum depth of `include`.
 const MAX_DEPTH: usize = 16;

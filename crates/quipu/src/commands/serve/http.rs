@@ -4,10 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
 use clap::Args;
-use quipu_server::Http;
+use quipu_server::{Http, MIN_TOKEN_SECRET};
 
-use super::help::NETWORK;
+use super::help::{NETWORK, SECURITY};
 use super::{Given, first, first_list, value, values};
+use crate::commands::connection::Unechoed;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct HttpFlags {
@@ -23,6 +24,16 @@ pub(super) struct HttpFlags {
         help_heading = NETWORK
     )]
     http_origin: Vec<Given<Origin>>,
+    /// Secret of at least 32 bytes that signs the tokens of web pages; repeatable, to replace a secret
+    #[arg(
+        long,
+        value_name = "SECRET",
+        env = "QUIPU_TOKEN_SECRET",
+        hide_env_values = true,
+        value_parser = Unechoed::<Given<TokenSecret>>::new(),
+        help_heading = SECURITY
+    )]
+    token_secret: Vec<Given<TokenSecret>>,
     /// Port, or address and port, that serves only Prometheus metrics at /metrics, without a password [default: none]
     #[arg(long, value_name = "[ADDRESS:]PORT", env = "QUIPU_METRICS", help_heading = NETWORK)]
     metrics: Option<Given<Address>>,
@@ -34,6 +45,7 @@ impl HttpFlags {
         Self {
             http: first(self.http, other.http),
             http_origin: first_list(self.http_origin, other.http_origin),
+            token_secret: first_list(self.token_secret, other.token_secret),
             metrics: first(self.metrics, other.metrics),
         }
     }
@@ -43,7 +55,23 @@ impl HttpFlags {
             address: value(self.http).map(|address| address.0),
             metrics: value(self.metrics).map(|address| address.0),
             origins: values(self.http_origin).into_iter().map(|origin| origin.0).collect(),
+            token_secrets: values(self.token_secret).into_iter().map(|secret| secret.0).collect(),
         }
+    }
+}
+
+/// A secret that is too long to be guessed from a token.
+#[derive(Clone, Debug)]
+struct TokenSecret(String);
+
+impl FromStr for TokenSecret {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.len() < MIN_TOKEN_SECRET {
+            return Err("a token secret needs at least 32 bytes: make one with `openssl rand -hex 32`");
+        }
+        Ok(Self(text.to_owned()))
     }
 }
 

@@ -1,0 +1,107 @@
+//! The commands that a token allows, and the limits on their rate and on the size of their keys.
+//!
+//! A page is not trusted, so it gets a short list of commands. Each has one key, and cannot add more to it
+//! than the bytes of its arguments.
+
+use super::caller::HttpClient;
+use super::json::Reply;
+use super::problem::Problem;
+use super::token::{Grant, Right};
+use crate::clock;
+use crate::server::Server;
+use crate::server::quotas::Account;
+
+/// The effect of a command on the size of its key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Reads,
+    /// Removes something, or changes a number.
+    Keeps,
+    Replaces,
+    Adds,
+}
+
+const COMMANDS: [(Effect, &str); 4] = [
+    (Effect::Reads, "GET HGET HGETALL SISMEMBER SMEMBERS ZCARD ZREVRANGE ZREVRANK ZSCORE"),
+    (Effect::Keeps, "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT SREM ZREM"),
+    (Effect::Replaces, "SET"),
+    (Effect::Adds, "HINCRBY HINCRBYFLOAT HSET QUIPU.INCRBY SADD ZADD ZINCRBY"),
+];
+
+/// The estimated memory of a field or a member beside its bytes.
+const ENTRY: usize = 40;
+
+/// Returns the effect and the key of a command, if it is on the list.
+pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
+    let [name, key, rest @ ..] = args else { return None };
+    let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+    let (effect, _) = COMMANDS.iter().find(|(_, names)| names.split(' ').any(is_named))?;
+    (!is_named("DEL") || rest.is_empty()).then_some((*effect, key))
+}
+
+/// The check of the commands of one request.
+pub(super) struct Permits<'a> {
+    grant: &'a Grant,
+    /// The key and the size of each addition that was permitted, and has not run yet.
+    added: Vec<(Vec<u8>, usize)>,
+}
+
+impl<'a> Permits<'a> {
+    pub(super) const fn new(grant: &'a Grant) -> Self {
+        Self { grant, added: Vec::new() }
+    }
+
+    /// Checks the right for a command, and the rate and the size of its key. Fails with an error reply.
+    pub(super) async fn check(&mut self, caller: &mut HttpClient, args: &[&[u8]]) -> Result<(), String> {
+        let (effect, key) = effect_of(args).ok_or("NOPERM the token does not allow this command")?;
+        if effect == Effect::Reads {
+            return self.grant.require(Right::Read, key);
+        }
+        admit_write(&mut caller.server.borrow_mut(), self.grant, key)?;
+        let mut size = key.len();
+        if effect != Effect::Keeps {
+            size += args[2..].iter().map(|arg| ENTRY + arg.len()).sum::<usize>();
+        }
+        let added = size;
+        if effect == Effect::Adds {
+            let earlier = self.added.iter().filter(|(other, _)| other == key).map(|(_, size)| size);
+            size += earlier.sum::<usize>();
+            if let Reply::Integer(used) = caller.call(&[b"MEMORY", b"USAGE", key]).await {
+                size += usize::try_from(used).unwrap_or(0);
+            }
+        }
+        let limit = max_key_size(&caller.server.borrow());
+        if size > limit {
+            return Err(format!("TOOLARGE the key would take about {size} bytes, and the limit is {limit}"));
+        }
+        self.added.push((key.to_vec(), added));
+        Ok(())
+    }
+}
+
+/// Checks the right to write a key, and counts the write against the key's rate.
+pub(super) fn admit_write(server: &mut Server, grant: &Grant, key: &[u8]) -> Result<(), String> {
+    grant.require(Right::Write, key)?;
+    let rate = server.tunables.http_key_rate;
+    if server.quotas.spend(Account::Key(key.to_vec()), 1, rate, clock::steady()) {
+        return Ok(());
+    }
+    Err(format!("RATELIMIT the key gets more than {rate} writes per second (http-key-rate)"))
+}
+
+/// Counts requests, or further commands of one request, against the client's rate.
+pub(super) fn admit_requests(server: &mut Server, grant: &Grant, count: u64) -> Result<(), Problem> {
+    let rate = server.tunables.http_client_rate;
+    if server.quotas.spend(Account::Client(grant.client().to_owned()), count, rate, clock::steady()) {
+        return Ok(());
+    }
+    let error = format!("RATELIMIT the client sends more than {rate} requests per second (http-client-rate)");
+    Err(Problem::of_reply(&error))
+}
+
+/// Returns the size up to which a key may grow, in bytes.
+pub(super) fn max_key_size(server: &Server) -> usize {
+    // Commands take their numbers as signed integers.
+    let unlimited = isize::MAX.unsigned_abs();
+    usize::try_from(server.tunables.http_max_key_size).ok().filter(|size| *size > 0).unwrap_or(unlimited)
+}

@@ -1,0 +1,142 @@
+//! `/v1/presence`: who is looking at a key, with values such as a name and a cursor.
+//!
+//! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and is the
+//! data of an event as it stands. The server adds a message when a page's stream opens and when it closes.
+
+use std::rc::Rc;
+
+use axum::http::Method;
+use quipu_site::{Publication, TopicKind};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::caller::HttpClient;
+use super::endpoint::{Done, Endpoint, HttpCall};
+use super::json::Text;
+use super::problem::Problem;
+use super::sources::random_name;
+use super::token::{Grant, Right};
+use crate::server::quotas::Account;
+use crate::server::{Server, ServerHandle};
+
+/// The beginning of the channels.
+const PREFIX: &[u8] = b"quipu:presence:";
+
+/// The maximum size of a message, in bytes.
+const MAX_MESSAGE: usize = 4 << 10;
+
+pub(super) fn endpoint() -> Endpoint {
+    let about = "Tell the clients that watch the presence at a key about this client. Nothing is stored.";
+    Endpoint::new(Method::POST, "/v1/presence/{key}", about, publish)
+}
+
+/// A client's value.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Announcement {
+    /// The random id of the page, as in its request for events.
+    client: String,
+    /// A number that grows with each value, so that receivers can ignore late ones.
+    number: u64,
+    value: Value,
+}
+
+/// An event about a client at a key.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PresenceEvent {
+    /// The key.
+    presence: Text,
+    client: String,
+    /// The claim `sub` of the client's token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    #[serde(flatten)]
+    news: PresenceNews,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+enum PresenceNews {
+    Value { number: u64, value: Value },
+    Joined { joined: bool },
+    Left { left: bool },
+}
+
+async fn publish(
+    call: HttpCall,
+    Announcement { client, number, value }: Announcement,
+) -> Result<Done, Problem> {
+    call.require(Right::Read, call.key())?;
+    random_name(client.as_bytes())?;
+    let user = call.grant().and_then(|grant| grant.claims().user.clone());
+    let news = PresenceNews::Value { number, value };
+    let message =
+        json!(PresenceEvent { presence: Text(call.key().to_vec()), client, user, news }).to_string();
+    if message.len() > MAX_MESSAGE {
+        return Err(Problem::of_reply(&format!("TOOLARGE a presence may take {MAX_MESSAGE} bytes")));
+    }
+    call.run_unchecked(&[b"PUBLISH", &channel_of(call.key()), message.as_bytes()]).await.map(|_| Done)
+}
+
+fn channel_of(key: &[u8]) -> Vec<u8> {
+    [PREFIX, key].concat()
+}
+
+/// Returns a message as the data of an event. Any Redis client can publish, so it may be something else.
+pub(super) fn data_of(message: &[u8]) -> Option<&str> {
+    str::from_utf8(message).ok().filter(|text| text.starts_with('{') && !text.contains(['\r', '\n']))
+}
+
+/// The presence of a page at a key while its stream is open. Dropping it announces the end.
+pub(super) struct Attendance {
+    server: ServerHandle,
+    key: Vec<u8>,
+    client: String,
+    user: Option<String>,
+}
+
+impl Attendance {
+    /// Subscribes a stream to the presence at a key, and announces the page. Fails with an error reply.
+    pub(super) fn begin(
+        caller: &mut HttpClient,
+        key: &[u8],
+        client: &str,
+        grant: Option<&Grant>,
+    ) -> Result<Self, String> {
+        grant.map_or(Ok(()), |grant| grant.require(Right::Read, key))?;
+        let server = &mut *caller.server.borrow_mut();
+        caller.session.subscribe(server, &channel_of(key))?;
+        let user = grant.and_then(|grant| grant.claims().user.clone());
+        let attendance =
+            Self { server: Rc::clone(&caller.server), key: key.into(), client: client.into(), user };
+        server.quotas.open_stream(attendance.account());
+        attendance.announce(server, PresenceNews::Joined { joined: true });
+        Ok(attendance)
+    }
+
+    fn account(&self) -> Account {
+        Account::Presence(self.client.clone(), self.key.clone())
+    }
+
+    fn announce(&self, server: &mut Server, news: PresenceNews) {
+        let (client, user) = (self.client.clone(), self.user.clone());
+        let message =
+            json!(PresenceEvent { presence: Text(self.key.clone()), client, user, news }).to_string();
+        let (channel, payload) = (&channel_of(&self.key), message.as_bytes());
+        let shard = server.shards.first_mut();
+        shard.publish(&mut server.global, Publication { kind: TopicKind::Channel, channel, payload });
+        shard.request_commit();
+    }
+}
+
+impl Drop for Attendance {
+    fn drop(&mut self) {
+        // A page opens its next stream before it closes the previous one.
+        if let Ok(mut server) = self.server.try_borrow_mut()
+            && server.quotas.close_stream(&self.account())
+        {
+            self.announce(&mut server, PresenceNews::Left { left: true });
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! `/v1/states`: states of the library, which a client synchronizes in both directions.
+
+use axum::http::Method;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::caller::HttpClient;
+use super::endpoint::{Endpoint, HttpCall, Json, Nothing};
+use super::json::{Base64, Reply};
+use super::permits::{admit_write, max_key_size};
+use super::problem::Problem;
+use super::token::Right;
+use crate::net::resp::encode;
+
+const STATE: &str = "/v1/states/{key}";
+const COMMAND: &[u8] = b"QUIPU.STATE";
+
+pub(super) fn endpoints() -> [Endpoint; 3] {
+    const EXCHANGE: &str = "Synchronize a state of quipu-crdt: merge a delta, and get what a version lacks.";
+    [
+        Endpoint::new(Method::GET, STATE, "Read the value of a state, such as a cart or a text.", read),
+        Endpoint::new(Method::POST, STATE, EXCHANGE, exchange),
+        Endpoint::command(Method::DELETE, STATE, "Remove a state.", "DEL"),
+    ]
+}
+
+/// The value of a state.
+#[derive(Serialize, JsonSchema)]
+struct StateValue {
+    value: Value,
+}
+
+async fn read(call: HttpCall, _: Nothing) -> Result<Json<StateValue>, Problem> {
+    call.require(Right::Read, call.key())?;
+    let json = call.run_unchecked(&[COMMAND, b"GET", call.key()]).await?;
+    let json = json.text().ok_or_else(|| Problem::missing("state"))?;
+    Ok(Json(StateValue { value: value_of(&json.0) }))
+}
+
+/// Parses the reply of `QUIPU.STATE GET`. The library nests documents less deeply than the parser allows.
+pub(super) fn value_of(json: &[u8]) -> Value {
+    serde_json::from_slice(json).unwrap_or_default()
+}
+
+/// The client's half of an exchange.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Offer {
+    /// A delta or a whole state to merge.
+    delta: Option<Base64>,
+    /// The client's version, if it wants what it lacks. An empty one asks for everything.
+    version: Option<Base64>,
+    /// The generation from an earlier response. If that state was removed, the status is 410.
+    generation: Option<String>,
+}
+
+/// The server's half of an exchange.
+#[derive(Default, Serialize, JsonSchema)]
+struct Exchanged {
+    /// True if the delta changed the state.
+    news: bool,
+    /// The name of this creation of the key. Null if the key is missing.
+    generation: Option<String>,
+    /// The changes that the client's version lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delta: Option<Base64>,
+    /// The server's version, if the client sent its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<Base64>,
+}
+
+async fn exchange(call: HttpCall, offer: Offer) -> Result<Json<Exchanged>, Problem> {
+    call.require(Right::Read, call.key())?;
+    let (key, grant) = (call.key().to_vec(), call.grant());
+    let exchanged = call.caller.perform(async move |caller| {
+        if let Some(grant) = grant.filter(|_| offer.delta.is_some()) {
+            admit_write(&mut caller.server.borrow_mut(), &grant, &key)?;
+        }
+        offer.run(caller, &key).await
+    });
+    exchanged.await.map(Json)
+}
+
+impl Offer {
+    async fn run(&self, caller: &mut HttpClient, key: &[u8]) -> Result<Exchanged, Problem> {
+        let known = self.generation.as_ref().map(String::as_bytes);
+        let generation =
+            |known: Option<&[u8]>| encode(&[&[COMMAND, b"GENERATION", key], known.as_slice()].concat());
+        let since = self.version.as_ref().map(|version| encode(&[COMMAND, b"SINCE", key, &version.0]));
+        let mut exchanged = Exchanged::default();
+        // Reading comes first, so that a damaged version changes nothing and the delta is not sent back.
+        if let Some(since) = &since {
+            let [_, delta] = caller.call_all([generation(known), since.clone()]).await?;
+            exchanged.delta = Base64::of(delta);
+        }
+        let current = if let Some(delta) = &self.delta {
+            let limit = max_key_size(&caller.server.borrow()).to_string();
+            let mut join = vec![COMMAND, b"JOIN", key, &delta.0, b"MAXSIZE", limit.as_bytes()];
+            join.extend(known.iter().flat_map(|known| [&b"GENERATION"[..], known]));
+            let [news, current] = caller.call_all([encode(&join), generation(None)]).await?;
+            exchanged.news = news == Reply::Integer(1);
+            current
+        } else {
+            let [current] = caller.call_all([generation(known)]).await?;
+            current
+        };
+        exchanged.generation = current.text().and_then(|text| String::from_utf8(text.0).ok());
+        if let Some(since) = since {
+            exchanged.version = Base64::of(caller.call(&[COMMAND, b"VERSION", key]).await);
+            if exchanged.delta.is_none() && exchanged.version.is_some() {
+                // The key is new.
+                exchanged.delta = caller.call_all([since]).await.ok().and_then(|[delta]| Base64::of(delta));
+            }
+        }
+        Ok(exchanged)
+    }
+}
+
+/// An event about a state. It has one of `delta`, `version` and `error`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum StateNews {
+    /// The changes since the previous event.
+    Delta(Base64),
+    /// The server's version, or null for a missing key. The client may lack changes, and must POST its own.
+    Version(Option<Base64>),
+    /// The reason why the state cannot be read.
+    Error(String),
+}
+
+/// Returns what a reader at a cursor must be told about a state, and advances the cursor.
+pub(super) async fn news(caller: &mut HttpClient, key: &[u8], cursor: &mut Vec<u8>) -> Option<StateNews> {
+    let mut parts = match caller.call(&[COMMAND, b"CHANGES", key, cursor]).await {
+        Reply::Error(error) => return Some(StateNews::Error(error)),
+        reply => reply.parts().into_iter(),
+    };
+    *cursor = parts.next().and_then(Reply::text).unwrap_or_default().0;
+    match parts.next().and_then(Base64::of) {
+        Some(delta) => (!delta.0.is_empty()).then_some(StateNews::Delta(delta)),
+        None => Some(StateNews::Version(Base64::of(caller.call(&[COMMAND, b"VERSION", key]).await))),
+    }
+}

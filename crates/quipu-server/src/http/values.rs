@@ -1,0 +1,102 @@
+//! The value of a key as an event, with the positions of the reader's sources.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::caller::HttpClient;
+use super::data_types::entries;
+use super::json::{Object, Reply, Text, read_replies};
+use super::sources::{key_of, position_in};
+use super::states::value_of;
+use crate::net::resp::encode;
+
+/// Maximum number of entries of a large value that an event shows.
+pub(super) const MAX_ENTRIES: usize = 1000;
+
+/// The content of an event: a key with its present value.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Event {
+    key: Text,
+    /// `string` (also for counters), `hash`, `set`, `zset` (a leaderboard), `list`, `state`, another type, or
+    /// `none` for a missing key.
+    r#type: Text,
+    /// The value, or about 1000 entries of a larger one. Null for a missing key, and for types without a form
+    /// in JSON.
+    value: Value,
+    /// Present if the value has more entries than the event.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    truncated: bool,
+    /// For each source of the request, the number of its last command that the value includes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sources: Option<Object<u64>>,
+}
+
+/// The result of reading a key.
+pub(super) enum Reading {
+    Complete(Event),
+    /// A source has moved during the read, so the value may or may not include its commands.
+    Torn,
+    /// The user may not read the key.
+    Denied,
+}
+
+/// Reads a key between two reads of the sources. A batch changes its source and its keys atomically, so the
+/// value matches the positions if both reads agree. Unlike a transaction, this works across shards.
+pub(super) async fn read_key(caller: &mut HttpClient, key: &[u8], sources: &[String]) -> Reading {
+    let positions: Vec<u8> = sources.iter().flat_map(|source| encode(&["GET", &key_of(source)])).collect();
+    let mut before = read_replies(&caller.run([&positions[..], &encode(&[b"TYPE", key])].concat()).await);
+    let Some(r#type) = before.pop().and_then(Reply::text) else { return Reading::Denied };
+    let command = reader(&r#type.0, key);
+    let mut after =
+        read_replies(&caller.run([command.as_deref().unwrap_or_default(), &positions].concat()).await);
+    let reply = if command.is_some() && !after.is_empty() { after.remove(0) } else { Reply::Null };
+    if before != after && !sources.is_empty() && !matches!(reply, Reply::Error(_)) {
+        return Reading::Torn;
+    }
+    let (value, truncated) = value_in(&r#type.0, reply);
+    let names = sources.iter().map(|source| Text(source.clone().into_bytes()));
+    let sources =
+        (!sources.is_empty()).then(|| Object(names.zip(before.into_iter().map(position_in)).collect()));
+    Reading::Complete(Event { key: Text(key.to_vec()), r#type, value, truncated, sources })
+}
+
+/// Returns the command that reads a type. It asks lists and sorted sets for one entry too many.
+fn reader(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+    let count = MAX_ENTRIES.to_string();
+    let count = count.as_bytes();
+    let args: &[&[u8]] = match r#type {
+        b"string" => &[b"GET", key],
+        b"hash" => &[b"HSCAN", key, b"0", b"COUNT", count],
+        b"set" => &[b"SSCAN", key, b"0", b"COUNT", count],
+        b"zset" => &[b"ZREVRANGE", key, b"0", count, b"WITHSCORES"],
+        b"list" => &[b"LRANGE", key, b"0", count],
+        b"state" => &[b"QUIPU.STATE", b"GET", key],
+        _ => return None,
+    };
+    Some(encode(args))
+}
+
+/// Returns the value in the reply of a [`reader`], and true if it is truncated.
+fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
+    match (r#type, reply) {
+        (b"zset" | b"list", Reply::List(mut all)) => {
+            let is_truncated = all.len() > MAX_ENTRIES;
+            all.truncate(MAX_ENTRIES);
+            (if r#type == b"zset" { json!(entries(Reply::List(all))) } else { json!(all) }, is_truncated)
+        }
+        (b"hash" | b"set", Reply::List(mut scanned)) => {
+            let found = scanned.pop().map(Reply::parts).unwrap_or_default();
+            let is_truncated = scanned.pop().and_then(Reply::text).is_some_and(|cursor| cursor.0 != b"0");
+            (if r#type == b"hash" { json!(pairs(found)) } else { json!(found) }, is_truncated)
+        }
+        (b"state", Reply::Text(json)) => (value_of(&json.0), false),
+        (_, reply) => (json!(reply), false),
+    }
+}
+
+/// Returns the fields in the reply of `HSCAN`.
+fn pairs(found: Vec<Reply>) -> Object<Text> {
+    let mut parts = found.into_iter().filter_map(Reply::text);
+    Object(std::iter::from_fn(|| Some((parts.next()?, parts.next()?))).collect())
+}

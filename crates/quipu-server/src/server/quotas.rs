@@ -1,0 +1,77 @@
+//! The request rates and open streams of HTTP clients that have a token.
+
+use std::collections::BTreeMap;
+
+/// The time for which a client may save up its rate, in microseconds. This is the size of a burst.
+const BURST: u64 = 2_000_000;
+
+/// The owner of a quota.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Account {
+    /// A client, as its token names it.
+    Client(String),
+    /// A key, which all its writers share.
+    Key(Vec<u8>),
+    /// A page that is present at a key: its id, and the key.
+    Presence(String, Vec<u8>),
+}
+
+/// The use of all quotas.
+#[derive(Default)]
+pub(crate) struct Quotas {
+    /// For each busy account, the time until which its rate is used up, in microseconds.
+    busy_until: BTreeMap<Account, u64>,
+    /// The number of open streams of each account that has any.
+    streams: BTreeMap<Account, u64>,
+}
+
+impl Quotas {
+    /// Counts operations against a rate per second, where 0 means no limit. Returns false, and counts
+    /// nothing, if the rate is used up. This is the generic cell rate algorithm. `now` is in milliseconds.
+    pub(crate) fn spend(&mut self, account: Account, operations: u64, rate: u64, now: u64) -> bool {
+        let Some(cost) = (operations * 1_000_000).checked_div(rate) else { return true };
+        let now = now * 1000;
+        let busy_until = self.busy_until.entry(account).or_default();
+        let is_allowed = *busy_until < now + BURST;
+        if is_allowed {
+            *busy_until = now.max(*busy_until) + cost;
+        }
+        is_allowed
+    }
+
+    /// Forgets the accounts that have their whole burst again.
+    pub(crate) fn forget_idle(&mut self, now: u64) {
+        self.busy_until.retain(|_, busy_until| *busy_until > now * 1000);
+    }
+
+    /// Counts a new stream, and returns the number that the account has now.
+    pub(crate) fn open_stream(&mut self, account: Account) -> u64 {
+        let streams = self.streams.entry(account).or_default();
+        *streams += 1;
+        *streams
+    }
+
+    /// Notes the end of a stream. Returns true if it was the last one of the account.
+    pub(crate) fn close_stream(&mut self, account: &Account) -> bool {
+        let Some(streams) = self.streams.get_mut(account) else { return false };
+        *streams -= 1;
+        *streams == 0 && self.streams.remove(account).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_account_gets_a_burst_and_then_its_rate() {
+        let mut quotas = Quotas::default();
+        let mut allowed = |name: &str, now| {
+            (0..1000).filter(|_| quotas.spend(Account::Client(name.into()), 1, 10, now)).count()
+        };
+        assert_eq!([allowed("ada", 5000), allowed("bob", 5000), allowed("ada", 6000)], [20, 20, 10]);
+        quotas.forget_idle(7000);
+        assert_eq!(quotas.busy_until.len(), 1);
+        assert!(quotas.spend(Account::Client("ada".into()), 1, 0, 6000), "0 means no limit");
+    }
+}

@@ -1,0 +1,287 @@
+//! States of the library, outboxes, presence and tokens over HTTP.
+
+use std::io::Read;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use quipu_server::Claims;
+use serde_json::{Value, json};
+
+use crate::http::{Events, open};
+use crate::process::Process;
+use crate::{Site, TempDir, wait_for};
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const OPTIONS: &str = "--http 0 --token-secret 0123456789abcdef0123456789abcdef";
+const SOURCE: &str = "source-0123456789";
+
+/// Deltas of a `GSet` in base64: each adds one element.
+const MILK: &str = "AQQBBG1pbGs=";
+const TEA: &str = "AQQBA3RlYQ==";
+
+/// A page with a token.
+struct Page<'a> {
+    site: &'a Site,
+    token: String,
+}
+
+impl<'a> Page<'a> {
+    /// Returns a page that may read `public:*`, and write `cart` and `likes*`, for some seconds.
+    #[expect(clippy::disallowed_methods, reason = "tokens expire in real time")]
+    fn expiring(site: &'a Site, user: &str, seconds: u64) -> Self {
+        let expires = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + seconds;
+        let (read, write) = (vec!["public:*".into()], vec!["cart".into(), "likes*".into()]);
+        Self { site, token: Claims { user: Some(user.into()), expires, read, write }.sign(SECRET) }
+    }
+
+    fn new(site: &'a Site, user: &str) -> Self {
+        Self::expiring(site, user, 3600)
+    }
+
+    #[track_caller]
+    fn ask(&self, line: &str, body: &Value, status: u16) -> Value {
+        self.site.ask(&format!("{line}?token={}", self.token), &body.to_string(), status)
+    }
+
+    #[track_caller]
+    fn exchange(&self, offer: &Value, status: u16) -> Value {
+        self.ask("POST /v1/states/cart", offer, status)
+    }
+
+    #[track_caller]
+    fn send(&self, first: u64, commands: &Value) -> Value {
+        self.ask(&format!("POST /v1/sources/{SOURCE}"), &json!({ "first": first, "commands": commands }), 200)
+    }
+
+    fn events(&self, query: &str) -> Events {
+        Events::open(self.site, &format!("{query}&token={}", self.token))
+    }
+}
+
+fn two_sites() -> [Site; 2] {
+    let paris = Site::start("paris", OPTIONS);
+    let tokyo = Site::start("tokyo", &format!("{OPTIONS} --peer 127.0.0.1:{}", paris.port));
+    paris.client().call("SET linked yes");
+    tokyo.client().until("GET linked", |reply| reply == "\"yes\"");
+    [paris, tokyo]
+}
+
+#[test]
+fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
+    let [mut paris, tokyo] = two_sites();
+    let (ada, bob) = (Page::new(&paris, "ada"), Page::new(&tokyo, "bob"));
+    let mut events = bob.events("state=cart");
+    assert_eq!(events.next(), json!({ "state": "cart", "version": null }));
+    let generation = ada.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
+    assert_eq!(events.next(), json!({ "state": "cart", "version": MILK }));
+    let exchanged = json!({ "news": false, "generation": generation, "delta": MILK, "version": MILK });
+    assert_eq!(bob.exchange(&json!({ "version": "" }), 200), exchanged);
+    let offer = json!({ "delta": TEA, "generation": generation });
+    assert_eq!(ada.exchange(&offer, 200), json!({ "news": true, "generation": generation }));
+    assert_eq!(events.next(), json!({ "state": "cart", "delta": TEA }));
+    assert_eq!(bob.events("key=cart").next()["value"], json!(["milk", "tea"]));
+
+    paris.kill();
+    paris.restart();
+    let ada = Page::new(&paris, "ada");
+    assert_eq!(ada.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk", "tea"] }));
+    let mut events = bob.events("state=cart");
+    events.next();
+    ada.ask("DELETE /v1/states/cart", &json!({}), 204);
+    assert_eq!(events.next(), json!({ "state": "cart", "version": null }));
+    assert_eq!(bob.exchange(&offer, 410)["code"], "REMOVED");
+    tokyo.client().expect(&[("EXISTS cart", ":0")]);
+}
+
+#[test]
+fn a_refused_exchange_changes_nothing() {
+    let site = Site::start("paris", OPTIONS);
+    let ada = Page::new(&site, "ada");
+    ada.exchange(&json!({ "delta": MILK }), 200);
+    site.client().expect(&[("CONFIG SET http-max-key-size 10", "+OK")]);
+    for (offer, status, code) in [
+        (json!({ "delta": "AQQBBG1p" }), 400, json!("BADSTATE")),
+        (json!({ "delta": TEA, "version": "/w==" }), 400, json!("BADSTATE")),
+        (json!({ "delta": "not base64" }), 400, Value::Null),
+        (json!({ "delta": "AQIA" }), 409, json!("WRONGTYPE")),
+        (json!({ "delta": TEA }), 413, json!("TOOLARGE")),
+    ] {
+        assert_eq!(ada.exchange(&offer, status)["code"], code, "{offer}");
+    }
+    assert_eq!(ada.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk"] }));
+    assert_eq!(site.metric("quipu_http_refusals_total{code=\"BADSTATE\"}"), 2);
+}
+
+#[test]
+fn a_saved_file_keeps_states() {
+    let site = Site::start("paris", "--http 0");
+    site.ask("POST /v1/states/cart", &json!({ "delta": MILK }).to_string(), 200);
+    site.client().expect(&[("SAVE", "+OK")]);
+    let other = Site::start("tokyo", "--http 0");
+    let (code, output) =
+        Process::run(&site.dir, &format!("import data/dump.rdb --server 127.0.0.1:{}", other.port));
+    assert_eq!(code, Some(0), "{output}");
+    assert_eq!(other.ask("GET /v1/states/cart", "", 200), json!({ "value": ["milk"] }));
+}
+
+#[test]
+fn commands_of_a_source_count_once_at_any_site() {
+    let [paris, tokyo] = two_sites();
+    let (here, there) = (Page::new(&paris, "ada"), Page::new(&tokyo, "ada"));
+    let like = json!(["INCR", "likes"]);
+    assert_eq!(here.send(1, &json!([like])), json!({ "position": 1, "results": [{ "result": 1 }] }));
+    let refused = [json!(["INCR", "other"]), json!(["SADD", "likes", "a"]), json!(["INCRBY", "likes"])];
+    let results = there.send(1, &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]));
+    let codes: Vec<_> = (1..5).map(|at| &results["results"][at]["error"].as_str().unwrap()[..3]).collect();
+    assert_eq!(codes, ["NOP", "WRO", "ERR", "ERR"], "{results}");
+    assert_eq!(
+        [&results["results"][0], &results["results"][5]],
+        [&json!({ "repeated": true }), &json!({ "result": 2 })]
+    );
+    assert_eq!(here.send(6, &json!([like])), json!({ "position": 6, "results": [{ "repeated": true }] }));
+    // The client has dropped commands that were too old.
+    assert_eq!(here.send(9, &json!([like])), json!({ "position": 9, "results": [{ "result": 3 }] }));
+    let ttl = paris.client().call(&format!("TTL quipu:source:{SOURCE}"));
+    assert!(ttl.starts_with(":259"), "{ttl}");
+}
+
+#[test]
+fn a_value_always_matches_the_positions_in_its_event() {
+    const LIKES: u64 = 150;
+    let [paris, tokyo] = two_sites();
+    let ada = Page::new(&tokyo, "ada");
+    let query = format!("key=likes&source={SOURCE}");
+    let mut streams = [Page::new(&paris, "ada").events(&query), ada.events(&query)];
+    std::thread::scope(|scope| {
+        scope.spawn(|| (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]]))));
+        for events in &mut streams {
+            let mut position = 0;
+            while position < LIKES {
+                let event = events.next();
+                position = event["sources"][SOURCE].as_u64().unwrap();
+                assert_eq!(event["value"].as_str().unwrap_or("0"), position.to_string(), "{event}");
+            }
+        }
+    });
+}
+
+#[test]
+fn presence_reaches_other_sites_and_ends_with_the_last_stream() {
+    let [paris, tokyo] = two_sites();
+    let (ada, bob) = (Page::new(&paris, "ada"), Page::new(&tokyo, "bob"));
+    let query = |client: &str| format!("presence=public:note&client={client}-0123456789abcdef");
+    let mut watcher = bob.events(&query("bob"));
+    assert_eq!(watcher.next()["joined"], true);
+    paris.client().until("PUBLISH quipu:presence:public:note junk", |receivers| receivers == ":1");
+    let streams = [(); 2].map(|()| ada.events(&query("ada")));
+    let about = |name: &str, value: Value| {
+        let mut event = json!({ "presence": "public:note", "client": "ada-0123456789abcdef", "user": "ada" });
+        event[name] = value;
+        event
+    };
+    assert_eq!([watcher.next(), watcher.next()], [(); 2].map(|()| about("joined", true.into())));
+    let [first, second] = streams;
+    drop(first);
+    wait_for("the end of the first stream", || (paris.metric("quipu_http_event_streams") == 1).then_some(()));
+    let value = json!({ "client": "ada-0123456789abcdef", "number": 1, "value": "a\nb" });
+    ada.ask("POST /v1/presence/public:note", &value, 204);
+    assert_eq!(watcher.next()["value"], "a\nb");
+    drop(second);
+    assert_eq!(watcher.next(), about("left", true.into()));
+}
+
+#[test]
+fn a_token_gives_its_rights_and_no_others() {
+    let site = Site::start("paris", &format!("{OPTIONS} --requirepass sesame"));
+    let ada = Page::new(&site, "ada");
+    let presence = json!({ "client": SOURCE, "number": 1, "value": 1 });
+    for (line, body, status) in [
+        ("POST /v1/counters/likes", json!({}), 200),
+        ("GET /v1/counters/public:views", json!({}), 200),
+        ("POST /v1/states/public:note", json!({ "version": "" }), 200),
+        ("POST /v1/states/public:note", json!({ "delta": MILK }), 403),
+        ("POST /v1/counters/public:views", json!({}), 403),
+        ("DELETE /v1/states/public:note", json!({}), 403),
+        ("GET /v1/strings/private", json!({}), 403),
+        ("GET /v1/states/private", json!({}), 403),
+        ("POST /v1/states/private", json!({ "version": "" }), 403),
+        ("POST /v1/presence/private", presence, 403),
+        ("POST /v1/stocks/likes/add", json!({}), 403),
+        ("POST /v1/commands", json!([["GET", "likes"]]), 403),
+        ("GET /metrics", json!({}), 403),
+    ] {
+        ada.ask(line, &body, status);
+    }
+    assert!(ada.send(1, &json!([["DEL", "likes", "private"]]))["results"][0]["error"].is_string());
+    site.ask(&format!("GET /v1/events?prefix=likes&token={}", ada.token), "", 403);
+    let mut events =
+        ada.events(&format!("key=private&state=private&presence=private&client={SOURCE}&key=likes"));
+    for field in ["key", "state", "presence"] {
+        let event = events.next();
+        assert!(
+            event[field] == "private" && event["error"].as_str().unwrap().starts_with("NOPERM"),
+            "{event}"
+        );
+    }
+    assert_eq!(events.next()["value"], "1");
+
+    site.ask("GET /v1/counters/likes", "", 401);
+    let forged = Page { site: &site, token: format!("{}A", ada.token) };
+    assert_eq!(forged.ask("GET /v1/counters/likes", &json!({}), 401)["code"], "BADTOKEN");
+    assert_eq!(Site::start("open", OPTIONS).ask("GET /v1/counters/likes", "", 401)["code"], "BADTOKEN");
+}
+
+#[test]
+fn a_stream_ends_when_its_token_expires() {
+    let site = Site::start("paris", OPTIONS);
+    let ada = Page::expiring(&site, "ada", 3);
+    let header = format!("Authorization: Bearer {}\r\n", ada.token);
+    let mut text = String::new();
+    open(site.http_port("openapi.json"), "GET /v1/events?key=likes", &header, "")
+        .read_to_string(&mut text)
+        .unwrap();
+    assert!(text.contains("data: "), "{text}");
+    let line = format!("GET /v1/counters/likes?token={}", ada.token);
+    wait_for("the expiry", || (site.request(&line, "", "").body["code"] == "EXPIRED").then_some(()));
+}
+
+#[test]
+fn rates_sizes_and_streams_are_limited() {
+    let site = Site::start("paris", OPTIONS);
+    let set = |settings: &str| site.client().expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
+    let [ada, bob] = ["ada", "bob"].map(|user| Page::new(&site, user));
+    set("http-max-key-size 1kb http-client-streams 1");
+    let add = |number: usize| json!(["SADD", "likes:by", format!("{number:0300}")]);
+    let results =
+        ada.send(1, &json!([add(1), add(2), add(3), add(4), ["SREM", "likes:by", "a"]]))["results"].clone();
+    assert!(
+        results[0]["result"] == 1 && results[3]["error"].is_string() && results[4]["result"] == 0,
+        "{results}"
+    );
+    ada.ask("POST /v1/sets/likes:by", &json!({ "members": ["x".repeat(500)] }), 413);
+
+    let mut events = ada.events("key=likes");
+    events.next();
+    site.ask(&format!("GET /v1/events?key=likes&token={}", ada.token), "", 429);
+
+    let is_limited = |page: &Page<'_>, key: &str| {
+        let line = format!("POST /v1/counters/{key}?token={}", page.token);
+        (0..20).any(|_| site.request(&line, "", "").body["code"] == "RATELIMIT")
+    };
+    set("http-key-rate 1");
+    assert!(is_limited(&ada, "likes:1"));
+    ada.ask("POST /v1/counters/likes:2", &json!({}), 200);
+    set("http-key-rate 0 http-client-rate 1");
+    assert!(is_limited(&ada, "likes:3"));
+    bob.ask("POST /v1/counters/likes:3", &json!({}), 200);
+}
+
+#[test]
+fn the_program_signs_tokens_that_the_server_accepts() {
+    let site = Site::start("paris", OPTIONS);
+    let (code, token) =
+        Process::run(&TempDir::new(), &format!("token --write likes --token-secret {SECRET}"));
+    assert_eq!(code, Some(0), "{token}");
+    Page { site: &site, token: token.trim().to_owned() }.ask("POST /v1/counters/likes", &json!({}), 200);
+    let (code, output) = Process::run(&TempDir::new(), "serve --port 0 --token-secret hunter2");
+    assert!(code != Some(0) && output.contains("32 bytes") && !output.contains("hunter2"), "{output}");
+}
