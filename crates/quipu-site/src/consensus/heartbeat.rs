@@ -46,6 +46,11 @@ impl Raft {
         Some(relay.sender.name)
     }
 
+    /// Returns the leader that the [relay](Self::relay) hears.
+    pub(crate) fn relayed_leader(&self) -> Option<NodeName> {
+        Some(self.contacts.latest(self.relay()?)?.leader?.name)
+    }
+
     /// Returns true if another site is the leader, or can pass requests on to it.
     pub(crate) fn hears_leader(&self, name: NodeName) -> bool {
         self.contacts
@@ -93,13 +98,14 @@ impl Raft {
     pub(super) fn send_heartbeat(&self, to: NodeName, host: &mut dyn RaftHost) {
         let needs_voters =
             self.is_leader() && self.contacts.latest(to).is_some_and(|latest| latest.sender.is_witness);
+        let followed = self.following.and_then(|name| self.contacts.latest(name));
         let heartbeat = RaftHeartbeat {
             sender: self.me,
             term: self.term(),
             leader_clock: self.is_leader().then(|| host.now().wall.saturating_sub(self.lag())),
             acknowledged: self.acknowledgements.synced(),
             applied: self.log.applied(),
-            hears_leader: self.leader().is_some(),
+            leader: if self.is_leader() { Some(self.me) } else { followed.map(|site| site.sender) },
             hears_receiver: self.contacts.hears(to, self.uptime.now()),
             may_vote: self.options.may_vote,
             is_loading: host.is_loading(),
@@ -139,6 +145,6 @@ impl Raft {
 
     /// A witness is no relay, because it cannot pass the result back.
     fn can_relay(&self, site: &RaftHeartbeat) -> bool {
-        site.hears_leader && site.term == self.term() && !site.sender.is_witness
+        site.leader.is_some() && site.term == self.term() && !site.sender.is_witness
     }
 }

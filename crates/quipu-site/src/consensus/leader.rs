@@ -198,7 +198,8 @@ impl Raft {
             self.contacts.latest(voter.name).is_some_and(|site| site.sender != voter || !site.may_vote);
         Seat {
             voter,
-            is_connected: self.is_connected(&voter),
+            is_connected: voter == self.me
+                || self.is_connected(&voter) && self.contacts.is_linked(voter.name),
             is_obsolete: has_left || !self.is_member(&voter),
             is_long_absent: absence >= self.timeouts(REPLACE_AFTER),
         }

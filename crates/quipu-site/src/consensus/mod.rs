@@ -34,6 +34,8 @@ mod log;
 mod record;
 mod replication;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod voters;
 mod witness;
 
@@ -81,14 +83,8 @@ pub(crate) struct Raft {
 #[derive(Clone, Debug)]
 pub(crate) struct RaftStatus {
     pub(crate) leader: Option<NodeName>,
-    pub(crate) term: u64,
-    pub(crate) voters: Vec<Voter>,
     /// The number of voters that this site is connected to in both directions, including itself.
     pub(crate) connected_voters: usize,
-    pub(crate) open_entries: usize,
-    pub(crate) open_bytes: usize,
-    /// The size of the received entries that wait for their predecessor or their causal past.
-    pub(crate) held_bytes: usize,
     /// The number of terms whose leader this site has heard, or has been, since its start.
     pub(crate) elections: u64,
     /// The time since a leader was last heard, in milliseconds.
@@ -218,20 +214,10 @@ impl Raft {
         self.log.checkpoint()
     }
 
-    /// Returns the persistent state, from which [`Raft::new`] can continue.
-    pub(crate) fn into_log(self) -> RaftLog {
-        self.log
-    }
-
     pub(crate) fn status(&self) -> RaftStatus {
         RaftStatus {
             leader: self.leader(),
-            term: self.term(),
-            voters: self.voters().to_vec(),
             connected_voters: self.voters().iter().filter(|voter| self.is_connected(voter)).count(),
-            open_entries: self.open().len(),
-            open_bytes: self.open_bytes(),
-            held_bytes: self.held.bytes(),
             elections: self.elections.leaders_seen(),
             silence: if self.is_leader() { 0 } else { self.elections.silence(self.uptime.now()) },
         }

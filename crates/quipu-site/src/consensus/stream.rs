@@ -138,6 +138,7 @@ impl HeldEntries {
         self.entries.is_empty()
     }
 
+    #[cfg(test)]
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }

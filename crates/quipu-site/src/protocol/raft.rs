@@ -48,7 +48,6 @@ impl RaftMessage<'_> {
 
 /// The state of a site, for another one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct RaftHeartbeat {
     pub(crate) sender: Voter,
     pub(crate) term: u64,
@@ -58,7 +57,8 @@ pub struct RaftHeartbeat {
     pub(crate) acknowledged: Position,
     /// The latest entry that the sender has applied, which is therefore committed.
     pub(crate) applied: Position,
-    pub(crate) hears_leader: bool,
+    /// The leader of the term, if the sender is it or hears it.
+    pub(crate) leader: Option<Voter>,
     pub(crate) hears_receiver: bool,
     pub(crate) may_vote: bool,
     pub(crate) is_loading: bool,
