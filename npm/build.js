@@ -1,8 +1,31 @@
-// Makes the package's entries from the WebAssembly modules and their glue, which `cargo xtask npm` has put into dist and dist/text.
+// Makes the package's entries from the WebAssembly modules and their glue, which `cargo xtask npm` has put into dist.
+//
+// dist has the module with all classes, and dist/FAMILY the module of one family of classes.
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { transformSync } from "esbuild";
 import { letters, single } from "./entries/letters.js";
+import { classNames, declarations, source } from "./wrappers.js";
+
+/** The features of Cargo.toml. `prepare.js` looks for the last file of the last one. */
+const families = ["counters", "document", "maps", "registers", "sets", "cart", "text"];
+
+/** The families that are also entries of the package, such as `quipu-crdt/cart`. */
+const exported = ["cart", "text"];
+
+const root = fileURLToPath(new URL(".", import.meta.url));
+
+/** @param {string} path */
+const read = (path) => readFileSync(root + path, "utf8");
+
+/**
+ * @param {string} path
+ * @param {string} content
+ */
+const write = (path, content) => writeFileSync(root + path, content);
+
+/** @param {string} code */
+const commonJs = (code) => transformSync(code, { format: "cjs", platform: "node", target: "node20" }).code;
 
 /**
  * Writes bytes as text, for `entries/module.js`.
@@ -21,32 +44,6 @@ function pack(bytes) {
   return `/** @type {number[]} */\nexport const order = ${JSON.stringify(order)};\nexport const packed = "${packed}";\n`;
 }
 
-/** Types that replace those of the glue. They also exist in projects without the declarations of browsers. */
-const declarations = `/// <reference lib="esnext.disposable" />
-
-/** Bytes that \`fetch\` takes as a body: a \`Uint8Array<ArrayBuffer>\` since TypeScript 5.7, and a \`Uint8Array\` before. */
-export type Bytes = ReturnType<typeof Uint8Array.of>;
-
-type Global<Name extends string> = typeof globalThis extends Record<Name, { prototype: infer Type }> ? Type : never;
-type Assembly<Name extends string> = typeof globalThis extends { WebAssembly: Record<Name, { prototype: infer Type }> } ? Type : never;
-export type SyncInitInput = ArrayBuffer | ArrayBufferView | Assembly<"Module">;
-export type InitInput = SyncInitInput | string | Global<"Request"> | Global<"URL"> | Global<"Response">;
-`;
-
-/**
- * Corrects the types of the glue.
- *
- * @param {string} types
- */
-function corrected(types) {
-  if (types.startsWith(declarations)) return types;
-  const rest = types
-    .replace(/^export type (Sync)?InitInput = .*\n/gm, "")
-    .replace(/(?<=\): |readonly context: )Uint8Array;/g, "Bytes;")
-    .replace(/: WebAssembly\.(\w+);/g, ': Assembly<"$1">;');
-  return declarations + rest;
-}
-
 /**
  * Rewrites the destructuring in the glue, which esbuild refuses for Safari 14.
  *
@@ -59,25 +56,71 @@ function plain(glue) {
     .replace(/(const loaded = [^}]*__wbg_finalize_init\()instance, module\)/, "$1loaded.instance, loaded.module)");
 }
 
-const entries = fileURLToPath(new URL("entries/", import.meta.url));
-for (const folder of ["dist/", "dist/text/"].map((name) => fileURLToPath(new URL(name, import.meta.url)))) {
-  const types = corrected(readFileSync(`${folder}quipu_js.d.ts`, "utf8"));
-  writeFileSync(`${folder}quipu_js.d.ts`, types);
-  writeFileSync(`${folder}quipu_js.js`, plain(readFileSync(`${folder}quipu_js.js`, "utf8")));
-  writeFileSync(`${folder}packed.js`, pack(readFileSync(`${folder}quipu_js_bg.wasm`)));
-  for (const name of readdirSync(entries)) copyFileSync(entries + name, folder + name);
+/**
+ * Writes a module as a script, with the classes that compile it when they are first used.
+ *
+ * @param {string} folder
+ * @param {string} lib the path of `lib` from there
+ */
+function writeInlined(folder, lib) {
+  write(`${folder}/quipu_js.js`, plain(read(`${folder}/quipu_js.js`)));
+  write(`${folder}/packed.js`, pack(readFileSync(`${root}${folder}/quipu_js_bg.wasm`)));
+  for (const name of ["letters.js", "module.js"]) copyFileSync(`${root}entries/${name}`, `${root}${folder}/${name}`);
+  write(`${folder}/index.js`, source(read(`${folder}/quipu_js.d.ts`), { lib, inlined: true }));
+}
 
-  // The same for CommonJS. Only Node and its tools load these files, so the module is read from the disk.
-  mkdirSync(`${folder}cjs`, { recursive: true });
-  writeFileSync(`${folder}cjs/package.json`, '{ "type": "commonjs" }\n');
-  for (const name of ["index.d.ts", "init.d.ts"]) copyFileSync(entries + name, `${folder}cjs/${name}`);
-  writeFileSync(`${folder}cjs/quipu_js.d.ts`, types);
-  for (const name of ["index.js", "init.js", "loader.js", "quipu_js.js"]) {
-    const { code } = transformSync(readFileSync(folder + name, "utf8"), { format: "cjs", platform: "node", target: "node20" });
-    writeFileSync(`${folder}cjs/${name}`, code);
+/**
+ * Writes the rest of an entry: its variant with `init`, its types, and both for CommonJS.
+ *
+ * @param {string} folder
+ * @param {string} up the path of dist from there
+ */
+function writeEntry(folder, up) {
+  const types = read(`${folder}/quipu_js.d.ts`);
+  const parts = (/** @type {string} */ file) => (folder === "dist" ? `export { Parts } from "${file}";\n` : "");
+  const classes = (/** @type {string} */ lib, /** @type {boolean} */ inlined) => source(types, { lib, inlined }) + parts(`${lib}/parts.js`);
+  for (const name of ["init.js", "init.file.js", "loader.js"]) write(`${folder}/${name}`, read(`entries/${name}`));
+  write(`${folder}/classes.js`, classes(`${up}../lib`, false));
+
+  mkdirSync(`${root}${folder}/cjs`, { recursive: true });
+  for (const target of [folder, `${folder}/cjs`]) {
+    for (const name of ["index.d.ts", "init.d.ts"]) write(`${target}/${name}`, read(`entries/${name}`));
+    write(`${target}/types.d.ts`, read("lib/types.d.ts"));
+    write(`${target}/classes.d.ts`, declarations(types) + parts("./types.js"));
   }
-  writeFileSync(`${folder}cjs/module.js`, `const { readFileSync } = require("node:fs");
+
+  // Only Node and its tools load CommonJS, so the module is read from the disk.
+  write(`${folder}/cjs/package.json`, '{ "type": "commonjs" }\n');
+  for (const name of ["init.js", "loader.js", "quipu_js.js"]) write(`${folder}/cjs/${name}`, commonJs(read(`${folder}/${name}`)));
+  write(`${folder}/cjs/classes.js`, commonJs(classes(`${up}../cjs/lib`, false)));
+  write(`${folder}/cjs/index.js`, commonJs(classes(`${up}../cjs/lib`, true)));
+  write(`${folder}/cjs/module.js`, `const { readFileSync } = require("node:fs");
 const { join } = require("node:path");
 exports.bytes = () => readFileSync(join(__dirname, "../quipu_js_bg.wasm"));
 `);
+}
+
+/** The main entry only re-exports, so that a bundler leaves out the families that a page does not import. */
+function mainEntry() {
+  const lines = families.map((family) => {
+    return `export { ${classNames(read(`dist/${family}/quipu_js.d.ts`)).join(", ")} } from "./${family}/index.js";\n`;
+  });
+  return `// Generated by build.js.
+${lines.join("")}export { Parts } from "../lib/parts.js";
+
+/** Does nothing: these classes load their modules themselves. */
+export function initSync() {}
+`;
+}
+
+mkdirSync(`${root}dist/cjs/lib`, { recursive: true });
+for (const name of readdirSync(`${root}lib`).filter((name) => name.endsWith(".js"))) {
+  write(`dist/cjs/lib/${name}`, commonJs(read(`lib/${name}`)));
+}
+writeInlined("dist", "../lib");
+write("dist/index.js", mainEntry());
+writeEntry("dist", "");
+for (const family of families) {
+  writeInlined(`dist/${family}`, "../../lib");
+  if (exported.includes(family)) writeEntry(`dist/${family}`, "../");
 }

@@ -3,4 +3,4 @@ import { init } from "./dist/init.file.js";
 
 await init();
 
-export * from "./dist/quipu_js.js";
+export * from "./dist/classes.js";

@@ -1,1 +1,1 @@
-export * from "./quipu_js.js";
+export * from "./classes.js";

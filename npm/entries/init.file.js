@@ -3,4 +3,4 @@ import { loader } from "./loader.js";
 
 export const init = loader(() => new URL("./quipu_js_bg.wasm", import.meta.url));
 
-export * from "./quipu_js.js";
+export * from "./classes.js";

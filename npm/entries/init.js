@@ -4,4 +4,4 @@ import { loader } from "./loader.js";
 
 export const init = loader(bytes);
 
-export * from "./quipu_js.js";
+export * from "./classes.js";

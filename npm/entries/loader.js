@@ -1,6 +1,6 @@
 import load from "./quipu_js.js";
 
-/** @import { InitInput } from "./quipu_js.js" */
+/** @import { InitInput } from "./classes.js" */
 
 /**
  * Returns the function `init`.
@@ -14,7 +14,7 @@ export function loader(standard) {
       await load({ module_or_path: module || standard() });
     } catch (error) {
       throw new Error(`the WebAssembly module of quipu-crdt was not found or is damaged (${error}): put a copy of the file ` +
-        "quipu-crdt/quipu.wasm, or quipu-crdt/text/quipu.wasm for texts, beside the page, and pass its address to init()", { cause: error });
+        "quipu.wasm of this entry, such as quipu-crdt/quipu.wasm, beside the page, and pass its address to init()", { cause: error });
     }
   };
 }

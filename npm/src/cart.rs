@@ -4,7 +4,8 @@ use js_sys::Array;
 use quipu_crdt::{CartError, Causal, Dot, Order};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, record, whole};
+use crate::failure::{Failure, unsigned};
+use crate::replica::{Change, Replica, object};
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r"
@@ -40,14 +41,14 @@ causal!(Cart);
 impl Cart {
     /// Adds `quantity`, by default 1, of a product, and returns the delta.
     pub fn add(&mut self, product: String, quantity: Option<f64>) -> Change {
-        let quantity = small(quantity.unwrap_or(1.0))?;
+        let quantity = unsigned("quantity", quantity.unwrap_or(1.0))?;
         self.0.change(|cart, id| cart.add(id, product, quantity))
     }
 
     /// Replaces the quantity of a product and returns the delta. 0 removes the product.
     #[wasm_bindgen(js_name = setQuantity)]
     pub fn set_quantity(&mut self, product: String, quantity: f64) -> Change {
-        let quantity = small(quantity)?;
+        let quantity = unsigned("quantity", quantity)?;
         self.0.change(|cart, id| cart.set_quantity(id, product, quantity))
     }
 
@@ -97,19 +98,11 @@ impl Cart {
             .collect();
         let others = self.0.orders().filter(|(other, theirs)| *other != dot && order.overlaps(theirs));
         let overlaps: Array = others.map(|(other, _)| JsValue::from(other.to_string())).collect();
-        let fields = [("id", dot.to_string().into()), ("lines", lines.into()), ("overlaps", overlaps.into())];
-        record(fields.map(|(name, value)| (name.to_owned(), value)))
+        object([("id", dot.to_string().into()), ("lines", lines.into()), ("overlaps", overlaps.into())])
     }
 }
 
 fn line(product: &str, quantity: u128, notes: Vec<&str>) -> JsValue {
     let notes: Array = notes.into_iter().map(JsValue::from).collect();
-    let fields =
-        [("product", product.into()), ("quantity", (quantity as f64).into()), ("notes", notes.into())];
-    record(fields.map(|(name, value)| (name.to_owned(), value)))
-}
-
-/// A quantity of at most 2^32 - 1.
-fn small(quantity: f64) -> Result<u32, JsError> {
-    u32::try_from(whole(quantity)?).map_err(|_| JsError::new(&format!("{quantity} is more than 2^32 - 1")))
+    object([("product", product.into()), ("quantity", (quantity as f64).into()), ("notes", notes.into())])
 }

@@ -5,7 +5,8 @@ use quipu_crdt::wire::{self, Kind};
 use quipu_crdt::{AddError, Causal, ReplicaId, WindowedCounter};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, record, signed, whole};
+use crate::failure::{Failure, signed, unsigned};
+use crate::replica::{Change, Replica, record, replica_id};
 
 /// A count that only goes up.
 #[wasm_bindgen]
@@ -17,7 +18,7 @@ replica!(GCounter);
 impl GCounter {
     /// Adds `amount`, by default 1, and returns the delta.
     pub fn increment(&mut self, amount: Option<f64>) -> Change {
-        let amount = whole(amount.unwrap_or(1.0))?;
+        let amount = unsigned("amount", amount.unwrap_or(1.0))?;
         self.0.change(|counter, id| counter.increment(id, amount))
     }
 
@@ -38,7 +39,7 @@ replica!(PnCounter);
 impl PnCounter {
     /// Adds `change`, which may be negative, and returns the delta.
     pub fn add(&mut self, change: f64) -> Change {
-        let change = signed(change)?;
+        let change = signed("change", change)?;
         self.0.change(|counter, id| counter.add(id, change))
     }
 
@@ -59,7 +60,7 @@ causal!(ResettableCounter);
 impl ResettableCounter {
     /// Adds `change`, which may be negative, and returns the delta.
     pub fn add(&mut self, change: f64) -> Change {
-        let change = signed(change)?;
+        let change = signed("change", change)?;
         self.0.change(|counter, id| counter.add(id, change))
     }
 
@@ -89,7 +90,7 @@ replica!(BoundedCounter);
 impl BoundedCounter {
     /// Adds `amount` to the stock, with the rights to take it here, and returns the delta.
     pub fn increment(&mut self, amount: f64) -> Change {
-        let amount = whole(amount)?;
+        let amount = unsigned("amount", amount)?;
         self.0.change(|stock, id| stock.increment(id, amount))
     }
 
@@ -97,13 +98,13 @@ impl BoundedCounter {
     ///
     /// Throws if this replica does not hold enough rights. The message names replicas that hold some.
     pub fn decrement(&mut self, amount: f64) -> Change {
-        let amount = whole(amount)?;
+        let amount = unsigned("amount", amount)?;
         self.0.change(|stock, id| stock.decrement(id, amount))
     }
 
     /// Gives rights to another replica, named by its `id`, and returns the delta.
     pub fn transfer(&mut self, to: &str, amount: f64) -> Change {
-        let (to, amount): (ReplicaId, u64) = (to.parse()?, whole(amount)?);
+        let (to, amount) = (replica_id("to", to)?, unsigned("amount", amount)?);
         self.0.change(|stock, id| stock.transfer(id, to, amount))
     }
 
@@ -113,7 +114,7 @@ impl BoundedCounter {
     /// Call it only if that incarnation has ended and all of its changes are here. Otherwise rights are used
     /// twice.
     pub fn inherit(&mut self, old: &str) -> Change {
-        let old: ReplicaId = old.parse()?;
+        let old = replica_id("old", old)?;
         self.0.change(|stock, id| stock.inherit(old, id))
     }
 
@@ -160,13 +161,25 @@ impl Amounts {
     fn without_unit(&self, bytes: &[u8]) -> Change {
         let rest = bytes.strip_prefix(self.head().as_slice()).ok_or_else(|| {
             let expected = format!("expected a sum in {} with {} decimals", self.code, self.decimals);
-            JsError::new(&expected)
+            Failure::new(&expected)
         })?;
         Ok([&[wire::VERSION, Kind::PnCounter as u8], rest].concat())
     }
 
-    fn join(&mut self, bytes: &[u8]) -> Result<(), JsError> {
+    fn join(&mut self, bytes: &[u8]) -> Result<bool, Failure> {
         self.minor.join(&self.without_unit(bytes)?)
+    }
+
+    fn check(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.minor.check(&self.without_unit(bytes)?)
+    }
+
+    fn take_changed(&mut self) -> bool {
+        self.minor.take_changed()
+    }
+
+    fn has_gaps(&self) -> bool {
+        self.minor.has_gaps()
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -195,7 +208,8 @@ impl AmountCounter {
     ///
     /// For name and incarnation see `PnCounter`.
     #[wasm_bindgen(constructor)]
-    pub fn new(name: &str, unit: String, decimals: u8, incarnation: Option<f64>) -> Result<Self, JsError> {
+    pub fn new(name: &str, unit: String, decimals: f64, incarnation: Option<f64>) -> Result<Self, Failure> {
+        let decimals = unsigned("decimals", decimals)?;
         let minor = Replica::new(Some(name), incarnation)?;
         Ok(Self(Amounts { id: minor.id, minor, code: unit, decimals }))
     }
@@ -241,8 +255,9 @@ macro_rules! windowed {
             /// Throws if `time` is in the future by more than the lateness: one such event would close all
             /// windows.
             pub fn add(&mut self, amount: Option<f64>, time: Option<f64>) -> Change {
-                let (amount, now) = (whole(amount.unwrap_or(1.0))?, whole(Date::now())?);
-                let time = time.map_or(Ok(now), whole)?;
+                let (amount, now) =
+                    (unsigned("amount", amount.unwrap_or(1.0))?, unsigned::<u64>("time", Date::now())?);
+                let time = time.map_or(Ok(now), |time| unsigned("time", time))?;
                 self.0.change(|counter, id| {
                     Ok::<_, AddError>(counter.add(id, time, amount, now + $lateness)?.into_delta())
                 })
@@ -250,15 +265,15 @@ macro_rules! windowed {
 
             /// The number of events in the window that ends now.
             #[wasm_bindgen(getter)]
-            pub fn value(&self) -> Result<f64, JsError> {
+            pub fn value(&self) -> Result<f64, Failure> {
                 self.at(Date::now())
             }
 
             /// The number of events in the window that ends at `time`, in milliseconds.
             ///
             /// Throws if this window begins before the oldest events that are kept.
-            pub fn at(&self, time: f64) -> Result<f64, JsError> {
-                Ok(self.0.value(whole(time)?)? as f64)
+            pub fn at(&self, time: f64) -> Result<f64, Failure> {
+                Ok(self.0.value(unsigned("time", time)?)? as f64)
             }
 
             /// The number of late events, which count in no window.

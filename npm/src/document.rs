@@ -1,10 +1,12 @@
 //! JSON-like documents.
 
 use js_sys::Array;
-use quipu_crdt::{Causal, Json, Step};
+use quipu_crdt::{Causal, DocumentError, Json, Lattice, Step};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, signed};
+use crate::copy::{Write, plan};
+use crate::failure::{Failure, signed, unsigned};
+use crate::replica::{Change, Replica};
 use crate::value::{from_js, to_js};
 
 #[wasm_bindgen(typescript_custom_section)]
@@ -28,13 +30,30 @@ causal!(Document);
 #[wasm_bindgen]
 impl Document {
     /// Sets a place to a plain value and returns the delta. The objects and lists around it must exist.
+    ///
+    /// Counters survive a write of a changed copy, as in `set(path, { ...get(path), title })`. If the copy has
+    /// another number in place of a counter, or reorders items with counters, this throws a `TypeError`.
     pub fn set(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
         #[wasm_bindgen(unchecked_param_type = "Json")] value: &JsValue,
     ) -> Change {
         let value = from_js(value, path.len())?;
-        self.at(&path, |document, id, path| document.set(id, path, value))
+        with_steps(&path, |path| {
+            let old = if path.is_empty() { None } else { self.0.get(path) };
+            let writes = plan(path, old.as_ref(), &value)?;
+            self.0.change(|document, id| {
+                let mut deltas = writes.into_iter().map(|(path, write)| match write {
+                    Write::Set(value) => document.change(id, |store, writer| store.set(writer, &path, value)),
+                    Write::Insert(value) => {
+                        document.change(id, |store, writer| store.insert(writer, &path, value))
+                    }
+                    Write::Remove => document.remove(id, &path),
+                });
+                let first = deltas.next().transpose()?.unwrap_or_default();
+                deltas.try_fold(first, |all, delta| Ok::<_, DocumentError>(all.joined(&delta?)))
+            })
+        })?
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is the item's index.
@@ -59,7 +78,7 @@ impl Document {
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
         first: Option<f64>,
     ) -> Change {
-        let first = Json::Counter(signed(first.unwrap_or(0.0))?.into());
+        let first = Json::Counter(signed("first", first.unwrap_or(0.0))?.into());
         self.at(&path, |document, id, path| document.set(id, path, first))
     }
 
@@ -69,7 +88,7 @@ impl Document {
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
         change: Option<f64>,
     ) -> Change {
-        let change = signed(change.unwrap_or(1.0))?;
+        let change = signed("change", change.unwrap_or(1.0))?;
         self.at(&path, |document, id, path| document.increment(id, path, change))
     }
 
@@ -78,7 +97,7 @@ impl Document {
     pub fn get(
         &self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
-    ) -> Result<JsValue, JsError> {
+    ) -> Result<JsValue, Failure> {
         let found = with_steps(&path, |path| self.0.get(path))?;
         Ok(found.map_or(JsValue::UNDEFINED, to_js))
     }
@@ -89,7 +108,7 @@ impl Document {
     pub fn conflicts(
         &self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
-    ) -> Result<Array, JsError> {
+    ) -> Result<Array, Failure> {
         Ok(match with_steps(&path, |path| self.0.get(path))? {
             Some(Json::Conflict(values)) => values.into_iter().map(to_js).collect(),
             found => found.into_iter().map(to_js).collect(),
@@ -109,14 +128,14 @@ impl Document {
             &mut Causal<quipu_crdt::Document>,
             quipu_crdt::ReplicaId,
             &[Step<'_>],
-        ) -> Result<Causal<quipu_crdt::Document>, quipu_crdt::DocumentError>,
+        ) -> Result<Causal<quipu_crdt::Document>, DocumentError>,
     ) -> Change {
         with_steps(path, |path| self.0.change(|document, id| change(document, id, path)))?
     }
 }
 
 /// Calls `read` with the steps of a path.
-fn with_steps<R>(path: &[JsValue], read: impl FnOnce(&[Step<'_>]) -> R) -> Result<R, JsError> {
+fn with_steps<R>(path: &[JsValue], read: impl FnOnce(&[Step<'_>]) -> R) -> Result<R, Failure> {
     let keys: Vec<Option<String>> = path.iter().map(JsValue::as_string).collect();
     let step = |(key, step): (&'_ Option<String>, &JsValue)| match key {
         Some(_) => Ok(None),
@@ -130,7 +149,6 @@ fn with_steps<R>(path: &[JsValue], read: impl FnOnce(&[Step<'_>]) -> R) -> Resul
     Ok(read(&steps.collect::<Vec<_>>()))
 }
 
-fn index(step: &JsValue) -> Result<usize, JsError> {
-    let number = step.as_f64().and_then(|number| usize::try_from(signed(number).ok()?).ok());
-    number.ok_or_else(|| JsError::new(&format!("a path consists of names and indexes, not {step:?}")))
+fn index(step: &JsValue) -> Result<usize, Failure> {
+    unsigned("path", step.as_f64().unwrap_or(f64::NAN))
 }

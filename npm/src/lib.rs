@@ -8,40 +8,49 @@
 //! console.log(laptop.value); // 5
 //! ```
 //!
-//! Each type of the library becomes a JavaScript class, which holds one replica: a state and the id under
-//! which this copy changes it. The bytes are those of [`quipu_crdt::wire`], so programs in Rust and
-//! JavaScript can exchange them. Elements, keys and values are text.
+//! Each type of the library becomes a class, which holds one replica: a state and the id under which this copy
+//! changes it. The bytes are those of [`quipu_crdt::wire`], so programs in Rust and JavaScript can exchange
+//! them. Elements, keys and values are text.
+//!
+//! Users do not get these classes directly. `wrappers.js` generates a JavaScript class around each, which checks
+//! the arguments and notifies listeners. Methods marked `skip_typescript` are for the code in `lib` only.
 //!
 //! # Code map
 //! - `replica.rs`: what the classes share. The macro `replica!` gives each its constructor and the methods that
-//!   synchronise it; `causal!` adds those that forget old replicas.
+//!   synchronise it; `causal!` adds those that forget old replicas. `failure.rs`: exceptions.
 //! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs`, `cart.rs`, `document.rs`, `text.rs`: the classes, by family.
-//! - `value.rs`: plain JavaScript values, to and from the values of documents.
+//! - `value.rs`: plain JavaScript values, to and from the values of documents. `copy.rs`: writes that keep counters.
+//! - `diff.rs`: the difference between two strings.
 //!
 //! The doc comments of the classes and their methods become those of the TypeScript types.
 //!
-//! Without the feature `all`, the module has the class `Text` alone. It is the package's entry `quipu-crdt/text`.
+//! Each family has a cargo feature, and is also built as a WebAssembly module of its own.
 
 #![cfg_attr(
     not(feature = "all"),
-    allow(dead_code, reason = "a text needs only a part of what the classes share")
+    allow(dead_code, unused_macros, reason = "one family needs only a part of what the classes share")
 )]
 
-#[cfg_attr(not(feature = "all"), allow(unused_macros, reason = "a text cannot forget replicas"))]
 #[macro_use]
 mod replica;
-#[cfg(feature = "all")]
+#[cfg(feature = "cart")]
 mod cart;
-#[cfg(feature = "all")]
+#[cfg(feature = "document")]
+mod copy;
+#[cfg(feature = "counters")]
 mod counters;
-#[cfg(feature = "all")]
+#[cfg(feature = "text")]
+mod diff;
+#[cfg(feature = "document")]
 mod document;
-#[cfg(feature = "all")]
+mod failure;
+#[cfg(feature = "maps")]
 mod maps;
-#[cfg(feature = "all")]
+#[cfg(feature = "registers")]
 mod registers;
-#[cfg(feature = "all")]
+#[cfg(feature = "sets")]
 mod sets;
+#[cfg(feature = "text")]
 mod text;
-#[cfg(feature = "all")]
+#[cfg(feature = "document")]
 mod value;

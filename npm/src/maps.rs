@@ -4,7 +4,8 @@ use js_sys::Array;
 use quipu_crdt::{Causal, OrMap, OrSet};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, record, signed};
+use crate::failure::{Failure, signed};
+use crate::replica::{Change, Replica, record};
 
 type Map<T> = Replica<Causal<OrMap<String, T>>>;
 
@@ -88,7 +89,7 @@ map!(CounterMap, quipu_crdt::ResettableCounter, "Record<string, number>", |count
 impl CounterMap {
     /// Adds `change`, which may be negative, to the count of a key, and returns the delta.
     pub fn add(&mut self, key: String, change: f64) -> Change {
-        let change = signed(change)?;
+        let change = signed("change", change)?;
         self.0.change(|map, id| map.update(id, key, |count, writer| count.add(writer, change)))
     }
 

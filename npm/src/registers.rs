@@ -4,7 +4,8 @@ use js_sys::Date;
 use quipu_crdt::{Causal, HybridClock, ReadContext};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, whole};
+use crate::failure::{Failure, unsigned};
+use crate::replica::{Change, Replica};
 
 /// A value that keeps concurrent writes side by side, until a replica that has seen them writes again.
 #[wasm_bindgen]
@@ -38,7 +39,7 @@ impl MvRegister {
 
     /// The writes that the present `value` shows, for a later `set`.
     #[wasm_bindgen(getter)]
-    pub fn context(&self) -> Result<Vec<u8>, JsError> {
+    pub fn context(&self) -> Result<Vec<u8>, Failure> {
         Ok(postcard::to_allocvec(&self.0.read_context())?)
     }
 }
@@ -55,7 +56,7 @@ replica!(LwwRegister);
 impl LwwRegister {
     /// Replaces the value and returns the delta. `time` is in milliseconds, by default now.
     pub fn set(&mut self, value: String, time: Option<f64>) -> Change {
-        let now = whole(time.unwrap_or_else(Date::now))?;
+        let now = unsigned("time", time.unwrap_or_else(Date::now))?;
         // The register remembers the latest timestamp, so the clock has nothing to remember. Without a bound
         // for its drift, a write from a clock that is ahead can still be overwritten.
         let mut clock = HybridClock::new(u64::MAX);

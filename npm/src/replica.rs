@@ -3,16 +3,15 @@
 use std::error::Error;
 use std::ops::Deref;
 
-use js_sys::{Array, Number, Object, Uint8Array};
+use js_sys::{Array, Object, Uint8Array};
 use quipu_crdt::wire::{self, Encoded};
-use quipu_crdt::{Causal, DotStore, NodeName, ReplicaId, Version, Versioned};
+use quipu_crdt::{Causal, DotStore, NodeName, ParseReplicaIdError, ReplicaId, Version, Versioned};
 use wasm_bindgen::prelude::*;
 
-/// The largest whole number up to which JavaScript's numbers are exact: `Number.MAX_SAFE_INTEGER`.
-const SAFE_MAX: f64 = 9_007_199_254_740_991.0;
+use crate::failure::{Failure, unsigned};
 
 /// The delta of a change, as bytes, or the reason why nothing was changed.
-pub(crate) type Change = Result<Vec<u8>, JsError>;
+pub(crate) type Change = Result<Vec<u8>, Failure>;
 
 #[wasm_bindgen]
 extern "C" {
@@ -20,7 +19,6 @@ extern "C" {
     fn fill_randomly(bytes: &mut [u8]) -> Result<(), JsValue>;
 }
 
-#[cfg(feature = "all")]
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r"
 /** A replica that changed a state. */
@@ -36,6 +34,8 @@ export interface Writer {
 pub(crate) struct Replica<T> {
     pub(crate) id: ReplicaId,
     pub(crate) state: T,
+    /// True if the state has changed since JavaScript last asked.
+    changed: bool,
 }
 
 impl<T> Replica<T>
@@ -43,14 +43,14 @@ where
     T: Versioned<Version: Encoded> + Encoded,
 {
     /// Creates an empty copy. Without an incarnation, it gets a random one.
-    pub(crate) fn new(name: Option<&str>, incarnation: Option<f64>) -> Result<Self, JsError> {
+    pub(crate) fn new(name: Option<&str>, incarnation: Option<f64>) -> Result<Self, Failure> {
         let incarnation = match incarnation {
             None => ReplicaId::from_random(random()?).incarnation,
-            Some(number) if name.is_some() => whole(number)?,
-            Some(_) => return Err(JsError::new(NAMELESS)),
+            Some(number) if name.is_some() => unsigned("incarnation", number)?,
+            Some(_) => return Err(Failure::argument("name", NAMELESS)),
         };
         let node = NodeName::new(name.unwrap_or_default());
-        Ok(Self { id: ReplicaId::new(node, incarnation), state: T::default() })
+        Ok(Self { id: ReplicaId::new(node, incarnation), state: T::default(), changed: false })
     }
 
     /// Makes a change that may be refused.
@@ -58,17 +58,43 @@ where
         &mut self,
         change: impl FnOnce(&mut T, ReplicaId) -> Result<T, E>,
     ) -> Change {
-        Ok(wire::encode(&change(&mut self.state, self.id)?))
+        let delta = change(&mut self.state, self.id)?;
+        Ok(self.apply(|_, _| delta))
     }
 
     /// Makes a change that cannot fail.
     pub(crate) fn apply(&mut self, change: impl FnOnce(&mut T, ReplicaId) -> T) -> Vec<u8> {
-        wire::encode(&change(&mut self.state, self.id))
+        let delta = change(&mut self.state, self.id);
+        self.changed |= !delta.is_bottom();
+        wire::encode(&delta)
     }
 
-    pub(crate) fn join(&mut self, bytes: &[u8]) -> Result<(), JsError> {
-        self.state.join(&wire::decode(bytes)?);
-        Ok(())
+    pub(crate) fn join(&mut self, bytes: &[u8]) -> Result<bool, Failure> {
+        let other = wire::decode(bytes)?;
+        let has_news = !self.state.includes(&other);
+        if has_news {
+            self.state_mut().join(&other);
+        }
+        Ok(has_news)
+    }
+
+    /// The state, for a change that is certain to have an effect.
+    pub(crate) fn state_mut(&mut self) -> &mut T {
+        self.changed = true;
+        &mut self.state
+    }
+
+    pub(crate) fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.changed)
+    }
+
+    #[expect(clippy::unused_self, reason = "a sum needs its unit to check bytes")]
+    pub(crate) fn check(&self, bytes: &[u8]) -> Result<(), Failure> {
+        Ok(wire::decode::<T>(bytes).map(drop)?)
+    }
+
+    pub(crate) fn has_gaps(&self) -> bool {
+        self.state.has_gaps()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -92,31 +118,25 @@ impl<S: DotStore> Replica<Causal<S>> {
         ids.dedup();
         let writer = |id: ReplicaId| {
             let needed = alive.largest(id) > 0;
-            record([("id".to_owned(), id.to_string().into()), ("needed".to_owned(), needed.into())])
+            object([("id", id.to_string().into()), ("needed", needed.into())])
         };
         ids.into_iter().map(writer).collect()
     }
 
     /// Removes the entry of an ended replica. `members` is a list of the other members' versions.
-    pub(crate) fn forget(&mut self, ended: &str, members: &JsValue) -> Result<(), JsError> {
-        let ended: ReplicaId = ended.parse()?;
+    pub(crate) fn forget(&mut self, ended: &str, members: &Array) -> Result<(), Failure> {
+        let ended = replica_id("ended", ended)?;
         if ended == self.id {
-            return Err(JsError::new(&format!(
+            return Err(Failure::new(&format!(
                 "{ended} is this replica, and would reuse its numbers: forget ids that have ended"
             )));
         }
-        let list = members.dyn_ref::<Array>().ok_or_else(no_versions)?;
-        let version = |member: JsValue| -> Result<Version, JsError> {
-            let bytes = member.dyn_ref::<Uint8Array>().ok_or_else(no_versions)?;
-            Ok(wire::decode(&bytes.to_vec())?)
+        let version = |member: JsValue| -> Result<Version, Failure> {
+            Ok(wire::decode(&member.unchecked_ref::<Uint8Array>().to_vec())?)
         };
-        let members = list.iter().map(version).collect::<Result<Vec<_>, _>>()?;
+        let members = members.iter().map(version).collect::<Result<Vec<_>, _>>()?;
         Ok(self.state.forget(ended, &members)?)
     }
-}
-
-fn no_versions() -> JsError {
-    JsError::new("pass the `version()` of every other copy as a list: forget(id, [version, version])")
 }
 
 impl<T> Deref for Replica<T> {
@@ -130,30 +150,21 @@ impl<T> Deref for Replica<T> {
 /// The error for two replicas that could get the same id.
 const NAMELESS: &str = "a replica with an incarnation needs a name: others may have the same number";
 
-fn random() -> Result<u64, JsError> {
+fn random() -> Result<u64, Failure> {
     let mut bytes = [0; 8];
     fill_randomly(&mut bytes)
-        .map_err(|_| JsError::new("no random numbers here: pass a name and an incarnation"))?;
+        .map_err(|_| Failure::new("no random numbers here: pass a name and an incarnation"))?;
     Ok(u64::from_le_bytes(bytes))
 }
 
-/// The number as an integer, unless it has a fraction, is negative, or is too large to be exact.
-pub(crate) fn whole(number: f64) -> Result<u64, JsError> {
-    let number = signed(number)?;
-    u64::try_from(number).map_err(|_| JsError::new(&format!("{number} is negative")))
+/// The argument `name` as the id of a replica.
+pub(crate) fn replica_id(name: &str, id: &str) -> Result<ReplicaId, Failure> {
+    id.parse().map_err(|error: ParseReplicaIdError| Failure::argument(name, &error.to_string()))
 }
 
-/// The number as an integer, unless it has a fraction or is too large to be exact.
-#[expect(clippy::cast_possible_truncation, reason = "it was checked")]
-pub(crate) fn signed(number: f64) -> Result<i64, JsError> {
-    if number.fract() == 0.0 && number.abs() <= SAFE_MAX {
-        Ok(number as i64)
-    } else {
-        // JavaScript writes the number, because the code for this in Rust would be loaded by every page.
-        let number =
-            Number::from(number).to_string_with_radix(10).map_or_else(|_| String::new(), String::from);
-        Err(JsError::new(&format!("{number} is not a whole number that JavaScript represents exactly")))
-    }
+/// An object with these fields.
+pub(crate) fn object<const N: usize>(fields: [(&str, JsValue); N]) -> JsValue {
+    record(fields.map(|(name, value)| (name.to_owned(), value)))
 }
 
 /// An object with these fields, whatever their names.
@@ -173,15 +184,35 @@ macro_rules! synchronised {
                 self.0.id.to_string()
             }
 
-            /// Merges a delta or a whole state. Deltas may arrive late, twice and in any order.
+            /// Merges a delta or a whole state, and returns whether it had news. Deltas may arrive late, twice
+            /// and in any order. Listeners get `origin` with the change.
             ///
             /// Throws if the bytes are damaged or belong to another type; then nothing is changed.
-            pub fn join(&mut self, bytes: &[u8]) -> Result<(), JsError> {
+            pub fn join(&mut self, bytes: &[u8]) -> Result<bool, Failure> {
                 self.0.join(bytes)
             }
 
+            /// True if a change has arrived but not all that came before it. Ask a peer for the changes `since`
+            /// this `version`. A missed removal leaves no gap, and neither do the newest changes.
+            #[wasm_bindgen(getter, js_name = hasGaps)]
+            pub fn has_gaps(&self) -> bool {
+                self.0.has_gaps()
+            }
+
+            /// Throws if `join` would. For `lib/parts.js`.
+            #[wasm_bindgen(skip_typescript)]
+            pub fn check(&self, bytes: &[u8]) -> Result<(), Failure> {
+                self.0.check(bytes)
+            }
+
+            /// True if the state has changed since the last call. For `lib/replica.js`.
+            #[wasm_bindgen(skip_typescript, js_name = takeChanged)]
+            pub fn take_changed(&mut self) -> bool {
+                self.0.take_changed()
+            }
+
             /// The whole state as bytes, to be saved or sent. Replicas with the same changes return the same
-            /// bytes.
+            /// bytes; texts do so after `dropHistory`.
             pub fn encode(&self) -> Vec<u8> {
                 self.0.encode()
             }
@@ -192,7 +223,7 @@ macro_rules! synchronised {
             }
 
             /// The changes that a replica with this `version` lacks, as one delta.
-            pub fn since(&self, version: &[u8]) -> Result<Vec<u8>, JsError> {
+            pub fn since(&self, version: &[u8]) -> Result<Vec<u8>, Failure> {
                 self.0.since(version)
             }
         }
@@ -213,7 +244,7 @@ macro_rules! replica {
             /// It is random unless given. **Give one only if nothing can be lost**: a replica that continues
             /// under an old number without its newest changes corrupts the state of all.
             #[wasm_bindgen(constructor)]
-            pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, JsError> {
+            pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
                 Ok(Self(Replica::new(name.as_deref(), incarnation)?))
             }
         }
@@ -246,8 +277,8 @@ macro_rules! causal {
             pub fn forget(
                 &mut self,
                 ended: &str,
-                #[wasm_bindgen(unchecked_param_type = "Uint8Array[]")] members: &JsValue,
-            ) -> Result<(), JsError> {
+                #[wasm_bindgen(unchecked_param_type = "Uint8Array[]")] members: &js_sys::Array,
+            ) -> Result<(), Failure> {
                 self.0.forget(ended, members)
             }
         }

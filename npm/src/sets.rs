@@ -3,6 +3,7 @@
 use quipu_crdt::Causal;
 use wasm_bindgen::prelude::*;
 
+use crate::failure::Failure;
 use crate::replica::{Change, Replica};
 
 /// A set without removal.

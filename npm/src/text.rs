@@ -1,11 +1,16 @@
 //! Text that several people edit at once.
 
-use js_sys::Array;
-use quipu_crdt::text::{Anchor, Bias, Edit, Offset, TextError, Unit};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use js_sys::{Array, Date, Uint8Array};
+use quipu_crdt::text::{Anchor, Bias, Direction, Edit, History, Offset, Selection, TextError, Unit};
 use quipu_crdt::{Lattice, wire};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{Change, Replica, record};
+use crate::diff::{Replacement, difference};
+use crate::failure::{Failure, unsigned};
+use crate::replica::{Change, Replica, object};
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r"
@@ -17,63 +22,85 @@ export interface Edit {
 }
 ";
 
+/// The longest string that can be inserted at once, in bytes.
+const INSERTED_BYTES_MAX: usize = 1 << 28;
+
 /// A text that several people edit at once. What one person types in one place is never mixed with what
 /// another types there. Places are UTF-16 units, as in JavaScript's strings.
 #[wasm_bindgen]
-pub struct Text(Replica<quipu_crdt::Text>);
+pub struct Text(Replica<quipu_crdt::Text>, Editing);
 
-replica!(Text);
+/// The local state of a text's editor.
+struct Editing {
+    /// The undo history, which all texts of a `Parts` share.
+    history: Rc<RefCell<History<u32>>>,
+    /// The key of this text in the history.
+    key: u32,
+    /// The edits that JavaScript has not taken yet, or `None` while no listener needs them.
+    edits: Option<Vec<Edit>>,
+}
+
+synchronised!(Text);
 
 #[wasm_bindgen]
 impl Text {
+    /// Creates an empty replica. To restore a saved one, `join` its bytes.
+    ///
+    /// The name helps people to recognise the device or process in `id`. The incarnation is the number of its
+    /// start, and is random unless given. **Give one only if nothing can be lost**: a replica that continues
+    /// under an old number without its newest changes corrupts the state of all.
+    #[wasm_bindgen(constructor)]
+    pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
+        let replica = Replica::new(name.as_deref(), incarnation)?;
+        let history = Rc::new(RefCell::new(History::new(replica.id).with_unit(Unit::Utf16)));
+        Ok(Self(replica, Editing { history, key: 0, edits: None }))
+    }
+
     /// Inserts `text` at a place and returns the delta.
-    pub fn insert(&mut self, at: usize, text: &str) -> Change {
-        self.0.change(|state, id| state.insert(id, Offset::Utf16(at), text))
+    pub fn insert(&mut self, at: f64, text: &str) -> Change {
+        let at = self.place("at", at)?;
+        self.replace(&[Replacement { from: at, to: at, insert: text }], None)
     }
 
     /// Deletes the text from `start` up to `end` and returns the delta.
-    pub fn delete(&mut self, start: usize, end: usize) -> Change {
-        self.0.change(|state, id| state.delete(id, Offset::Utf16(start)..Offset::Utf16(end)))
+    pub fn delete(&mut self, start: f64, end: f64) -> Change {
+        let (from, to) = (self.place("start", start)?, self.place("end", end)?);
+        self.replace(&[Replacement { from, to, insert: "" }], None)
     }
 
-    /// Changes the text into `text` with the smallest single edit, and returns the delta. It suits the
-    /// `input` events of a text field.
-    pub fn set(&mut self, text: &str) -> Change {
-        let old = self.0.to_string();
-        let common = old.chars().zip(text.chars()).take_while(|(old, new)| old == new);
-        let (start, bytes) =
-            common.fold((0, 0), |(chars, bytes), (same, _)| (chars + 1, bytes + same.len_utf8()));
-        let (old, new) = (&old[bytes..], &text[bytes..]);
-        let common = old.chars().rev().zip(new.chars().rev()).take_while(|(old, new)| old == new);
-        let kept: usize = common.map(|(same, _)| same.len_utf8()).sum();
-        let (old, new) = (&old[..old.len() - kept], &new[..new.len() - kept]);
-        let end = start + old.chars().count();
-        self.0.change(|state, id| {
-            // First the insertion, which can be refused.
-            let inserted = state.insert(id, Offset::Chars(end), new)?;
-            let deleted = state.delete(id, Offset::Chars(start)..Offset::Chars(end))?;
-            Ok::<_, TextError>(inserted.joined(&deleted))
-        })
+    /// Changes the text into `text` and returns the delta. It compares by lines, then by words, and replaces
+    /// only what differs, so concurrent edits of the rest are kept.
+    ///
+    /// `caret` is the place in `text` at which the edit ended. It tells which of several equal characters was
+    /// typed or deleted. For a text field, use `bind` instead.
+    pub fn set(&mut self, text: &str, caret: Option<f64>) -> Change {
+        let caret = caret.map(|caret| byte_of(text, caret)).transpose()?;
+        self.replace(&difference(&self.0.to_string(), text, caret), None)
     }
 
     /// Joins a delta, like `join`, and returns the edits that show it in an editor. Apply them in their
     /// order.
     #[wasm_bindgen(unchecked_return_type = "Edit[]")]
-    pub fn apply(&mut self, delta: &[u8]) -> Result<Array, JsError> {
+    pub fn apply(&mut self, delta: &[u8]) -> Result<Array, Failure> {
         let delta = wire::decode(delta)?;
-        let edits = self.0.state.apply(&delta, Unit::Utf16);
-        Ok(edits.into_iter().map(edit).collect())
+        if self.0.includes(&delta) {
+            return Ok(Array::new());
+        }
+        let edits = self.0.state_mut().apply(&delta, Unit::Utf16);
+        let list = edits.iter().map(edit).collect();
+        self.1.log(edits);
+        Ok(list)
     }
 
     /// A place that moves with the text, such as a cursor, as bytes for all replicas. Text that is inserted
     /// at the place goes before the anchor, or behind it if `stays` is true.
-    pub fn anchor(&self, at: usize, stays: Option<bool>) -> Result<Vec<u8>, JsError> {
+    pub fn anchor(&self, at: f64, stays: Option<bool>) -> Result<Vec<u8>, Failure> {
         let bias = if stays.unwrap_or(false) { Bias::Left } else { Bias::Right };
-        Ok(postcard::to_allocvec(&self.0.anchor(Offset::Utf16(at), bias)?)?)
+        Ok(postcard::to_allocvec(&self.0.anchor(Offset::Utf16(self.place("at", at)?), bias)?)?)
     }
 
     /// The present place of an anchor, or `undefined` if the text next to it has not arrived yet.
-    pub fn resolve(&self, anchor: &[u8]) -> Result<Option<usize>, JsError> {
+    pub fn resolve(&self, anchor: &[u8]) -> Result<Option<usize>, Failure> {
         let anchor: Anchor = postcard::from_bytes(anchor)?;
         Ok(self.0.resolve(anchor, Unit::Utf16))
     }
@@ -81,17 +108,17 @@ impl Text {
     /// The text as bytes for your own storage. This is faster than `encode`, and the bytes are two to four
     /// times as long. `load` reads them, and so does `join`.
     pub fn save(&self) -> Vec<u8> {
-        self.0.state.save()
+        self.0.save()
     }
 
     /// Creates a replica from bytes that `save` or `encode` returned. The history is read at the first change,
     /// so opening a text only to show it costs little. For name and incarnation see the constructor.
     ///
     /// Throws if the bytes are damaged. Use it for your own bytes, and `join` for those of others.
-    pub fn load(bytes: &[u8], name: Option<String>, incarnation: Option<f64>) -> Result<Self, JsError> {
-        let mut replica = Replica::new(name.as_deref(), incarnation)?;
-        replica.state = quipu_crdt::Text::load(bytes)?;
-        Ok(Self(replica))
+    pub fn load(bytes: &[u8], name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
+        let mut text = Self::new(name, incarnation)?;
+        text.0.state = quipu_crdt::Text::load(bytes)?;
+        Ok(text)
     }
 
     /// Writes a delta in some 5 bytes less. `join` and `apply` read it, but not those of earlier releases of this
@@ -100,7 +127,8 @@ impl Text {
         Ok(wire::decode::<quipu_crdt::Text>(delta)?.encode_short())
     }
 
-    /// Drops the content of deleted text, which is kept as history otherwise. It is safe at any time.
+    /// Drops the content of deleted text, which `encode`, `save` and `since` include otherwise. It is safe at
+    /// any time, and `undo` still works.
     #[wasm_bindgen(js_name = dropHistory)]
     pub fn drop_history(&mut self) {
         self.0.state = self.0.without_deleted_text();
@@ -119,11 +147,155 @@ impl Text {
     }
 }
 
-fn edit(edit: Edit) -> JsValue {
+/// The methods on which `lib/text.js` builds. Users do not see them.
+#[wasm_bindgen]
+impl Text {
+    /// Makes several replacements as one change. `places` has the start and the end of each. `selection` is empty,
+    /// or has the anchor and the head of the selection before the change.
+    #[wasm_bindgen(skip_typescript)]
+    pub fn edit(&mut self, places: &[f64], inserts: Vec<String>, selection: &[f64]) -> Change {
+        let mut replacements = Vec::new();
+        for ([from, to], insert) in places.as_chunks().0.iter().zip(&inserts) {
+            let (from, to) = (self.place("changes", *from)?, self.place("changes", *to)?);
+            replacements.push(Replacement { from, to, insert });
+        }
+        let end = |at| self.place("selection", at).map(Offset::Utf16);
+        let selection = match *selection {
+            [anchor, head] => Some(Selection::new(&self.0, end(anchor)?, end(head)?)?),
+            _ => None,
+        };
+        self.replace(&replacements, selection)
+    }
+
+    /// The replacements that turn one string into another, as `{ from, to, insert }`.
+    #[wasm_bindgen(skip_typescript)]
+    #[expect(clippy::unused_self, reason = "the caller has an object, but not its class")]
+    pub fn difference(&self, old: &str, new: &str, caret: f64) -> Array {
+        let replacement = |Replacement { from, to, insert }| {
+            object([("from", from.into()), ("to", to.into()), ("insert", insert.into())])
+        };
+        difference(old, new, byte_of(new, caret).ok()).into_iter().map(replacement).collect()
+    }
+
+    /// Starts to collect the edits of all changes for `takeEdits`.
+    #[wasm_bindgen(skip_typescript, js_name = collectEdits)]
+    pub fn collect_edits(&mut self) {
+        self.1.edits.get_or_insert_default();
+    }
+
+    /// The edits since the last call.
+    #[wasm_bindgen(skip_typescript, js_name = takeEdits)]
+    pub fn take_edits(&mut self) -> Array {
+        self.1.edits.as_mut().map(std::mem::take).iter().flatten().map(edit).collect()
+    }
+
+    /// Records this text's edits in the history of another text, under `key`. A history belongs to one replica,
+    /// so this text takes the other's id.
+    #[wasm_bindgen(skip_typescript, js_name = shareHistory)]
+    pub fn share_history(&mut self, other: &Self, key: u32) {
+        (self.0.id, self.1.history, self.1.key) = (other.0.id, Rc::clone(&other.1.history), key);
+    }
+
+    /// Ends the current step of the history.
+    #[wasm_bindgen(skip_typescript, js_name = endStep)]
+    pub fn end_step(&self) {
+        self.1.history.borrow_mut().end_step();
+    }
+
+    /// The key of the text that the next undo or redo applies to.
+    #[wasm_bindgen(skip_typescript)]
+    pub fn peek(&self, redo: bool) -> Option<u32> {
+        self.1.history.borrow().peek(direction(redo)).copied()
+    }
+
+    /// Reverts one step, which must belong to this text. Returns `{ delta, anchor, head }`, or `undefined` if the
+    /// step was skipped.
+    #[wasm_bindgen(skip_typescript)]
+    pub fn revert(&mut self, redo: bool) -> Result<JsValue, Failure> {
+        let reverted = self.1.history.borrow_mut().revert(direction(redo), &mut self.0.state)?;
+        let Some(reverted) = reverted else { return Ok(JsValue::UNDEFINED) };
+        let delta = Uint8Array::from(self.0.apply(|_, _| reverted.delta).as_slice());
+        self.1.log(reverted.edits);
+        let (anchor, head) = reverted.selection;
+        Ok(object([("delta", delta.into()), ("anchor", anchor.into()), ("head", head.into())]))
+    }
+}
+
+impl Text {
+    /// The argument `name` as a place that is not beyond the end.
+    fn place(&self, name: &str, at: f64) -> Result<usize, Failure> {
+        let (at, length) = (unsigned::<u64>(name, at)?, self.length());
+        let place = usize::try_from(at).ok().filter(|place| *place <= length);
+        place.ok_or_else(|| Failure::range(name, &format!("{at} is beyond the end of the text at {length}")))
+    }
+
+    /// Makes ascending replacements as one change, and records it in the history.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "whole milliseconds since 1970"
+    )]
+    fn replace(&mut self, replacements: &[Replacement<'_>], selection: Option<Selection>) -> Change {
+        let (id, text) = (self.0.id, &mut self.0.state);
+        let mut delta = quipu_crdt::Text::default();
+        let mut add = |part| if delta.is_bottom() { delta = part } else { delta.join(&part) };
+        // A single operation checks its own arguments. Of several, none may fail after another has been made.
+        if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
+            replacements.iter().try_for_each(|replacement| check(text, replacement))?;
+        }
+        // From the end, so that the places of the others stay valid.
+        for &Replacement { from, to, insert } in replacements.iter().rev() {
+            if !insert.is_empty() || from == to {
+                add(text.insert(id, Offset::Utf16(to), insert)?);
+                self.1.log((!insert.is_empty()).then(|| Edit::Insert { at: to, text: insert.into() }));
+            }
+            if from != to {
+                add(text.delete(id, Offset::Utf16(from)..Offset::Utf16(to))?);
+                self.1.log([Edit::Delete { at: from, len: to - from }]);
+            }
+        }
+        self.1.history.borrow_mut().record(self.1.key, text, &delta, selection, Date::now() as u64);
+        Ok(self.0.apply(|_, _| delta))
+    }
+}
+
+impl Editing {
+    fn log(&mut self, edits: impl IntoIterator<Item = Edit>) {
+        if let Some(log) = &mut self.edits {
+            log.extend(edits);
+        }
+    }
+}
+
+fn check(text: &quipu_crdt::Text, replacement: &Replacement<'_>) -> Result<(), TextError> {
+    if replacement.insert.len() > INSERTED_BYTES_MAX {
+        return Err(TextError::TooLong { bytes: replacement.insert.len() });
+    }
+    [replacement.from, replacement.to]
+        .into_iter()
+        .try_for_each(|at| text.anchor(Offset::Utf16(at), Bias::Right).map(drop))
+}
+
+/// The byte of `text` at which the caret is.
+fn byte_of(text: &str, caret: f64) -> Result<usize, Failure> {
+    let (caret, mut place) = (unsigned::<u64>("caret", caret)?, 0);
+    for (byte, char) in text.char_indices().chain([(text.len(), '\0')]) {
+        if place >= caret {
+            return Ok(byte);
+        }
+        place += char.len_utf16() as u64;
+    }
+    Err(Failure::range("caret", &format!("{caret} is beyond the end of the new text")))
+}
+
+fn direction(redo: bool) -> Direction {
+    if redo { Direction::Redo } else { Direction::Undo }
+}
+
+fn edit(edit: &Edit) -> JsValue {
     let (at, remove, insert) = match edit {
-        Edit::Insert { at, text } => (at, 0, text),
-        Edit::Delete { at, len } => (at, len, String::new()),
+        Edit::Insert { at, text } => (*at, 0, text.as_str()),
+        Edit::Delete { at, len } => (*at, *len, ""),
     };
-    let fields = [("at", at.into()), ("remove", remove.into()), ("insert", insert.into())];
-    record(fields.map(|(name, value)| (name.to_owned(), value)))
+    object([("at", at.into()), ("remove", remove.into()), ("insert", insert.into())])
 }

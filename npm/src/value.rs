@@ -1,10 +1,19 @@
 //! Plain JavaScript values, to and from the values of documents.
+//!
+//! A counter is read as a number. The object or list around it lists its counters in a hidden property, so that
+//! they are counters again when it is written to another place.
 
-use js_sys::{Array, Object};
+use js_sys::{Array, Object, Reflect, Symbol};
 use quipu_crdt::{Document, DocumentError, Float, Json};
 use wasm_bindgen::prelude::*;
 
-use crate::replica::{record, signed};
+use crate::failure::{Failure, exact};
+use crate::replica::{object, record};
+
+thread_local! {
+    /// The key of the hidden property. `lib/reuse.js` reads it too.
+    static COUNTERS: Symbol = Symbol::for_("quipu-crdt.counters");
+}
 
 /// The JavaScript value. Of each conflict, it holds the value that [`Json::resolved`] prefers.
 pub(crate) fn to_js(value: Json) -> JsValue {
@@ -15,14 +24,22 @@ pub(crate) fn to_js(value: Json) -> JsValue {
         Json::Float(value) => value.get().into(),
         Json::Text(value) => value.into(),
         Json::Counter(value) => (value as f64).into(),
-        Json::List(items) => items.into_iter().map(to_js).collect::<Array>().into(),
-        Json::Object(fields) => record(fields.into_iter().map(|(key, value)| (key, to_js(value)))),
+        Json::List(items) => {
+            let counters = items.iter().enumerate().filter(|(_, item)| is_counter(item));
+            let counters = counters.map(|(index, _)| index.into()).collect();
+            marked(items.into_iter().map(to_js).collect::<Array>().into(), counters)
+        }
+        Json::Object(fields) => {
+            let counters = fields.iter().filter(|(_, field)| is_counter(field)).map(|(key, _)| key.into());
+            let counters = counters.collect();
+            marked(record(fields.into_iter().map(|(key, value)| (key, to_js(value)))), counters)
+        }
         Json::Conflict(values) => values.into_iter().next().map_or(JsValue::NULL, to_js),
     }
 }
 
 /// The value for a document. `depth` is the number of containers around it, which bounds the recursion.
-pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, JsError> {
+pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
     if depth > Document::DEPTH_MAX {
         return Err(DocumentError::TooDeep.into());
     }
@@ -31,21 +48,54 @@ pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, JsError> {
     } else if let Some(value) = value.as_bool() {
         Ok(Json::Bool(value))
     } else if let Some(number) = value.as_f64() {
-        let whole = signed(number).ok().filter(|_| number != 0.0 || number.is_sign_positive());
+        let whole = exact(number).filter(|_| number != 0.0 || number.is_sign_positive());
         whole.map(Json::Int).or_else(|| Float::new(number).map(Json::Float)).ok_or_else(|| refused(value))
     } else if let Some(text) = value.as_string() {
         Ok(Json::Text(text))
     } else if let Some(items) = value.dyn_ref::<Array>() {
-        Ok(Json::List(items.iter().map(|item| from_js(&item, depth + 1)).collect::<Result<_, _>>()?))
+        let child = children(value, depth);
+        let items = (0u32..).zip(items.iter()).map(|(index, item)| child(&index.into(), &item));
+        Ok(Json::List(items.collect::<Result<_, _>>()?))
     } else if is_plain(value) {
-        let entries = Object::entries(value.unchecked_ref());
+        let child = children(value, depth);
         let field = |entry: JsValue| {
             let entry: Array = entry.unchecked_into();
-            Ok((entry.get(0).as_string().unwrap_or_default(), from_js(&entry.get(1), depth + 1)?))
+            let key = entry.get(0);
+            Ok((key.as_string().unwrap_or_default(), child(&key, &entry.get(1))?))
         };
-        Ok(Json::Object(entries.iter().map(field).collect::<Result<_, JsError>>()?))
+        let entries = Object::entries(value.unchecked_ref());
+        Ok(Json::Object(entries.iter().map(field).collect::<Result<_, Failure>>()?))
     } else {
         Err(refused(value))
+    }
+}
+
+fn is_counter(value: &Json) -> bool {
+    match value {
+        Json::Conflict(values) => values.first().is_some_and(is_counter),
+        _ => matches!(value, Json::Counter(_)),
+    }
+}
+
+/// Adds the hidden property to a container, if it has counters.
+fn marked(container: JsValue, counters: Vec<JsValue>) -> JsValue {
+    if !counters.is_empty() {
+        let property = object([("value", counters.into_iter().collect::<Array>().into())]);
+        let target: &Object = container.unchecked_ref();
+        COUNTERS.with(|key| Object::define_property(target, key, property.unchecked_ref()));
+    }
+    container
+}
+
+/// Returns the function that converts a child of this container, given its key or index.
+fn children(container: &JsValue, depth: usize) -> impl Fn(&JsValue, &JsValue) -> Result<Json, Failure> {
+    let counters = COUNTERS.with(|key| Reflect::get(container, key)).ok().filter(|list| !list.is_undefined());
+    let counters = counters.and_then(|list| list.dyn_into::<Array>().ok());
+    move |key, child| match from_js(child, depth + 1)? {
+        Json::Int(count) if counters.as_ref().is_some_and(|keys| keys.includes(key, 0)) => {
+            Ok(Json::Counter(count.into()))
+        }
+        other => Ok(other),
     }
 }
 
@@ -55,8 +105,7 @@ fn is_plain(value: &JsValue) -> bool {
     value.is_object() && (root(value).is_null() || root(&root(value)).is_null())
 }
 
-fn refused(value: &JsValue) -> JsError {
-    JsError::new(&format!(
-        "a document cannot hold {value:?}: use null, booleans, numbers, text, lists and plain objects"
-    ))
+fn refused(value: &JsValue) -> Failure {
+    let cure = "use null, booleans, numbers, text, lists and plain objects";
+    Failure::argument("value", &format!("a document cannot hold {value:?}: {cure}"))
 }

@@ -196,7 +196,7 @@ test("text counts in UTF-16 units and gives an editor its edits", () => {
   assert.equal(alice.value, "éb");
 });
 
-test("a text takes over the content of a field with one edit", () => {
+test("a text takes over the content of a field", () => {
   const text = new quipu.Text("a");
   for (const value of ["milk", "milk, tea", "silk, tea", "aaa", "aaaa", "aa", "a🧶a", "a🧵a", "", "x"]) {
     const editor = new quipu.Text("b");

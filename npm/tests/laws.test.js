@@ -2,38 +2,9 @@
 // error or a state, and never stop the module.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { perform, replica, types } from "./replicas.js";
-
-const commands = {
-  "amount-counter": ["add 12.34", "add -2"],
-  "bounded-counter": ["increment 10", "decrement 3", "give b@2 2"],
-  "cart": ["add milk 2", "add tea 1", "set milk 5", "remove milk", "note tea green", "checkout", "close 0"],
-  "document": ['set title "Shopping"', "set list []", 'insert list.0 "milk"', 'insert list.1 {"a":[1,2.5,null,true]}',
-    "remove list.0", "set visits counter", "increment visits 2", "remove list"],
-  "dw-flag": ["enable", "disable"],
-  "ew-flag": ["enable", "disable"],
-  "g-counter": ["increment 1", "increment 300"],
-  "g-set": ["insert milk", "insert tea", "insert ö"],
-  "hyper-log-log": ["add ann", "add bob", "add carol"],
-  "lww-register": ["set draft at 5000", "set final at 4700"],
-  "mv-register": ["write a", "write b", "clear"],
-  "or-map": ["add fruit apple", "add tools saw", "take fruit apple", "remove fruit", "clear"],
-  "or-set": ["add milk", "add tea", "remove milk", "clear"],
-  "pn-counter": ["increment 5", "decrement 7"],
-  "resettable-counter": ["add 1", "add -5", "reset"],
-  "rw-set": ["add milk", "remove milk", "add tea"],
-  "text": ["insert 0 Hello", "insert 3 🧶é", "delete 1 3", "delete 0 1"],
-  "version-vector": ["next"],
-  "windowed-counter": ["add 2 at 57000", "add 1 at 12000", "add 3 at 71000"],
-};
-
-/** A small seeded generator, so that a failure can be repeated. */
-function generator(seed) {
-  return (below) => {
-    seed = (Math.imul(seed ^ (seed >>> 15), seed | 1) + 0x6d2b79f5) | 0;
-    return ((seed ^ (seed >>> 13)) >>> 0) % below;
-  };
-}
+import { isDeepStrictEqual } from "node:util";
+import { generator } from "./random.js";
+import { commands, perform, replica, types } from "./replicas.js";
 
 function shuffled(items, random) {
   const left = [...items];
@@ -79,6 +50,31 @@ for (const type of Object.keys(types)) {
       for (const each of [here, there]) whole.join(each.encode());
       there.join(here.since(there.version()));
       assert.deepEqual(there.encode(), whole.encode(), `seed ${seed}`);
+    }
+  });
+
+  test(`${type}: listeners get every change, and a join says whether it had news`, () => {
+    const random = generator(3);
+    const [here, mirror, there] = ["a@1", "d@4", "b@2"].map((id) => replica(type, id));
+    let calls = 0;
+    here.observe(({ delta }) => (calls++, mirror.join(delta)));
+    for (let round = 0; round < 60; round++) {
+      const [before, callsBefore, value] = [here.encode(), calls, here.value];
+      const author = random(2) ? here : there;
+      try {
+        perform(type, author, commands[type][random(commands[type].length)]);
+      } catch {
+        // refused, such as an empty checkout
+      }
+      const hadNews = author === there && here.join(there.encode());
+      const isChanged = !isDeepStrictEqual(here.encode(), before);
+      if (author === there) assert.deepEqual([hadNews, calls - callsBefore], [isChanged, Number(isChanged)]);
+      assert.deepEqual([mirror.encode(), mirror.value], [here.encode(), here.value]);
+      const fresh = replica(type, "e@5");
+      fresh.join(here.encode());
+      assert.deepEqual(here.value, fresh.value);
+      assert.equal(here.value === value, isDeepStrictEqual(here.value, value), "an unchanged value is the same object");
+      assert.equal(here.join(here.encode()), false);
     }
   });
 

@@ -67,6 +67,30 @@ export const types = {
   }],
 };
 
+/** Some lines of a script for each type. */
+export const commands = {
+  "amount-counter": ["add 12.34", "add -2"],
+  "bounded-counter": ["increment 10", "decrement 3", "give b@2 2"],
+  "cart": ["add milk 2", "add tea 1", "set milk 5", "remove milk", "note tea green", "checkout", "close 0"],
+  "document": ['set title "Shopping"', "set list []", 'insert list.0 "milk"', 'insert list.1 {"a":[1,2.5,null,true]}',
+    "remove list.0", "set visits counter", "increment visits 2", "remove list"],
+  "dw-flag": ["enable", "disable"],
+  "ew-flag": ["enable", "disable"],
+  "g-counter": ["increment 1", "increment 300"],
+  "g-set": ["insert milk", "insert tea", "insert ö"],
+  "hyper-log-log": ["add ann", "add bob", "add carol"],
+  "lww-register": ["set draft at 5000", "set final at 4700"],
+  "mv-register": ["write a", "write b", "clear"],
+  "or-map": ["add fruit apple", "add tools saw", "take fruit apple", "remove fruit", "clear"],
+  "or-set": ["add milk", "add tea", "remove milk", "clear"],
+  "pn-counter": ["increment 5", "decrement 7"],
+  "resettable-counter": ["add 1", "add -5", "reset"],
+  "rw-set": ["add milk", "remove milk", "add tea"],
+  "text": ["insert 0 Hello", "insert 3 🧶é", "delete 1 3", "delete 0 1"],
+  "version-vector": ["next"],
+  "windowed-counter": ["add 2 at 57000", "add 1 at 12000", "add 3 at 71000"],
+};
+
 /** Creates the replica with this id, such as `alice@1f`. */
 export function replica(type, id) {
   const [Class, , ...more] = types[type];

@@ -1,6 +1,7 @@
 // Compiles only if the types are what a program in TypeScript needs.
-import { Cart, Document, OrSet, Text, type CartLine, type Edit, type Json, type Writer } from "quipu-crdt";
+import { AmountCounter, Cart, Document, OrSet, Parts, Text, type CartLine, type Edit, type Json, type Writer } from "quipu-crdt";
 import { init, PnCounter } from "quipu-crdt/init";
+import { Cart as CartAlone } from "quipu-crdt/cart";
 import { Text as TextAlone } from "quipu-crdt/text";
 import { init as initText } from "quipu-crdt/text/init";
 
@@ -21,10 +22,20 @@ const set = new OrSet("phone");
 const old: Writer[] = set.writers.filter(({ id, needed }) => !needed && id !== set.id);
 for (const { id } of old) set.forget(id, [set.version()]);
 
+const hadNews: boolean = new CartAlone().join(new ArrayBuffer(0), "server") && !cart.hasGaps;
+const stop: () => void = cart.subscribe((value, { local }) => local && value[0].quantity.toFixed());
+
+const note = new Parts({ title: Text, body: TextAlone, sum: () => new AmountCounter("phone", "EUR", 2) });
+const title: string = note.value.title;
+const sum: bigint = note.sum.value;
+const undone: Uint8Array | undefined = note.undo() ?? note.body.redo();
+note.subscribe((value) => value.body.toUpperCase());
+note.body.observe(({ changes, selection }) => note.title.edit(changes, { selection }));
+
 export const loaded: Promise<PnCounter> = init("/quipu.wasm").then(() => initText()).then(() => new PnCounter("phone"));
 export const sent: Promise<Response> = fetch("/cart", { method: "POST", body: cart.encode() });
 export const digest: Promise<ArrayBuffer> = crypto.subtle.digest("SHA-256", cart.since(cart.version()));
-export { edits, place, same };
+export { edits, hadNews, place, same, stop, sum, title, undone };
 
 // @ts-expect-error: a product is text
 cart.add(5);

@@ -3,4 +3,4 @@ import { init } from "../dist/text/init.file.js";
 
 await init();
 
-export * from "../dist/text/quipu_js.js";
+export * from "../dist/text/classes.js";

@@ -9,7 +9,7 @@ import ts from "typescript";
 const hidden = ["web/module", "npm/dist", "npm/node_modules"].map((directory) => resolve(directory) + sep);
 
 /** Modules that the WebAssembly builds generate. */
-const generated = /\/(quipu_web|quipu_js|packed)\.js$|\/dist\/|^quipu-crdt($|\/)/;
+const generated = /\/(quipu_web|quipu_js|classes|packed)\.js$|\/dist\/|^quipu-crdt($|\/)/;
 
 /** Packages that only `cargo xtask npm` installs. */
 const npmPackages = Object.keys(JSON.parse(readFileSync("npm/package.json", "utf8")).devDependencies);

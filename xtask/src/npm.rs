@@ -8,6 +8,9 @@ use std::process::Command;
 use crate::command::{answers_version, run, run_quietly};
 use crate::wasm;
 
+/// The families of classes. Each gets a module of its own, so that a page loads only those that it uses.
+const FAMILIES: [&str; 7] = ["cart", "counters", "document", "maps", "registers", "sets", "text"];
+
 /// Builds the package and runs its tests; with `bundlers`, also those in projects of users.
 pub(crate) fn check(root: &Path, bundlers: bool) -> Result<String, String> {
     require("chromium", "tested")?;
@@ -26,8 +29,10 @@ pub(crate) fn build(root: &Path) -> Result<(), String> {
     require("npm", "built")?;
     let directory = root.join("npm");
     wasm::build(root, &directory, &[], &directory.join("dist"))?;
-    // A second module for pages that only need the class `Text`.
-    wasm::build(root, &directory, &["--no-default-features"], &directory.join("dist/text"))?;
+    for family in FAMILIES {
+        let features = ["--no-default-features", "--features", family];
+        wasm::build(root, &directory, &features, &directory.join("dist").join(family))?;
+    }
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         fs::copy(root.join(licence), directory.join(licence))
             .map_err(|error| format!("{licence}: {error}"))?;

@@ -27,7 +27,7 @@ pub(crate) fn offers(folder: &Path) -> Result<Offers, String> {
         let module = name.strip_suffix(".rs").unwrap_or(&name).to_owned();
         sources.push((module, read(&format!("src/{name}"))?));
     }
-    offers.extend(classes(&sources)?);
+    offers.extend(classes(&sources, &offers)?);
     Ok(offers)
 }
 
@@ -50,8 +50,8 @@ fn has_types(targets: &Value) -> bool {
     targets.any(|(condition, target)| condition == "types" || has_types(target))
 }
 
-/// The classes and types in the sources, each with the name of its module.
-fn classes(sources: &[(String, String)]) -> Result<Offers, String> {
+/// The classes and types in the sources, each with the name of its module. A module may be an entry too.
+fn classes(sources: &[(String, String)], entries: &Offers) -> Result<Offers, String> {
     let mut files = Vec::new();
     for (module, text) in sources {
         files.push((
@@ -61,18 +61,14 @@ fn classes(sources: &[(String, String)]) -> Result<Offers, String> {
     }
     let all = || files.iter().flat_map(|(_, items)| items);
     let (macros, aliases) = (Macros::among(all()), Aliases::among(all()));
-    // Without the feature `all`, the package is the entry `text`.
-    let is_small = |module: &str| {
-        all().any(|item| matches!(item, Item::Mod(item) if item.ident == module && item.attrs.is_empty()))
-    };
     let mut offers = Offers::new();
     for (module, items) in &files {
         for item in macros.expanded(items) {
             if let Item::Struct(class) = &item
                 && is_marked(&class.attrs)
-                && is_small(module)
+                && entries.contains(&format!("import quipu-crdt/{module}"))
             {
-                offers.insert(format!("class {} in quipu-crdt/text", class.ident));
+                offers.insert(format!("class {} in quipu-crdt/{module}", class.ident));
             }
             offers.extend(of_item(&item, &aliases));
         }
@@ -89,6 +85,7 @@ fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
                 ImplItem::Fn(method) if matches!(method.vis, Visibility::Public(_)) => Some(method),
                 _ => None,
             });
+            let methods = methods.filter(|method| !Options::of(&method.attrs).has("skip_typescript"));
             methods.flat_map(|method| signature::of_method(&class, method, aliases)).collect()
         }
         Item::Fn(function) if is_marked(&function.attrs) => {
@@ -162,7 +159,7 @@ mod tests {
     "#;
 
     fn listed(source: &str) -> Offers {
-        classes(&[("cart".to_owned(), source.to_owned())]).unwrap()
+        classes(&[("cart".to_owned(), source.to_owned())], &Offers::new()).unwrap()
     }
 
     #[test]

@@ -1,0 +1,6 @@
+// For pages without a bundler: the classes are ready after the import. The browser compiles the module while it loads the file.
+import { init } from "../dist/cart/init.file.js";
+
+await init();
+
+export * from "../dist/cart/classes.js";

@@ -1,0 +1,192 @@
+// Keeps a <textarea> or an <input> and a text equal.
+import { compose, mapPlace, rebase } from "./changes.js";
+import { core } from "./replica.js";
+
+/** @import { Replacement, TextChange, TextSelection } from "./types.js" */
+/** @typedef {HTMLTextAreaElement | HTMLInputElement} Field */
+
+/** The key under which a text lists the texts that share its undo history, itself included. */
+export const siblings = Symbol.for("quipu-crdt.siblings");
+
+/** `blur` ends a composition whose `compositionend` never comes. */
+const EVENTS = ["keydown", "beforeinput", "input", "compositionstart", "compositionend", "blur"];
+
+/** @type {WeakMap<object, Binding>} */
+const bindings = new WeakMap();
+
+/** A text as a field shows it. A textarea shows `\r\n` and `\r` as `\n`, and an input shows no line breaks. */
+class Layout {
+  /**
+   * @param {string} text
+   * @param {Field} field
+   */
+  constructor(text, field) {
+    const hidden = field.localName === "textarea" ? /\r(?=\n)/g : /[\r\n]/g;
+    /** The places of the characters that the field leaves out, ascending. */
+    this.hidden = Array.from(text.matchAll(hidden), ({ index }) => index);
+    this.shown = text.replace(hidden, "").replace(/\r/g, "\n");
+  }
+
+  /** @param {number} place a place in the text */
+  toField(place) {
+    return place - this.hidden.filter((hidden) => hidden < place).length;
+  }
+
+  /** @param {number} place a place in the field */
+  toText(place) {
+    return this.hidden.reduce((place, hidden) => (hidden < place ? place + 1 : place), place);
+  }
+}
+
+/** The link between a text and a field. */
+export class Binding {
+  /**
+   * @param {any} text
+   * @param {Field} field
+   * @param {Set<Binding>} active the text's bindings, which this one is in until it is closed
+   */
+  constructor(text, field, active) {
+    bindings.get(field)?.close();
+    bindings.set(field, this);
+    this.text = text;
+    this.field = field;
+    this.active = active.add(this);
+    /** The text as of the last update of the field. */
+    this.layout = new Layout(text.value, field);
+    /**
+     * The text's changes since then. Writing to the field would end the composition of an input method, so they wait.
+     *
+     * @type {Replacement[]}
+     */
+    this.missed = [];
+    this.isComposing = false;
+    /**
+     * The selection before the edit that is in progress, as places in the text of `layout`.
+     *
+     * @type {TextSelection | undefined}
+     */
+    this.before = undefined;
+    field.value = this.layout.shown;
+    for (const type of EVENTS) field.addEventListener(type, this);
+  }
+
+  close() {
+    if (!this.active.delete(this)) return;
+    bindings.delete(this.field);
+    for (const type of EVENTS) this.field.removeEventListener(type, this);
+  }
+
+  /** @param {any} event */
+  handleEvent(event) {
+    const command = this.isComposing || event.defaultPrevented ? undefined : historyCommand(event);
+    if (command) {
+      // The browser's own history knows nothing of other people's edits.
+      event.preventDefault();
+      event.stopPropagation();
+      if (!this.field.readOnly) this.text[command]();
+    } else if (event.type === "compositionstart") {
+      this.before = this.selection();
+      this.isComposing = true;
+    } else if (event.type === "beforeinput") {
+      if (!this.isComposing) this.before = this.selection();
+    } else if (event.type === "input") {
+      if (!this.isComposing) this.commit();
+    } else if (event.type !== "keydown" && this.isComposing) {
+      this.isComposing = false;
+      this.commit();
+    }
+  }
+
+  /**
+   * Shows a change of the text. The text calls this method before any listener.
+   *
+   * @param {TextChange} change
+   */
+  update({ changes, selection, origin }) {
+    this.missed = compose(this.missed, changes);
+    if (this.isComposing) return;
+    if (origin === this.field) return this.showTyped(changes);
+    this.show(selection ?? mapSelection(this.selection(), this.missed));
+    // An undo may apply to another text of the state than the one that has the focus.
+    const focused = selection && bindings.get(this.field.ownerDocument.activeElement ?? this.field)?.text;
+    if (focused && focused !== this.text && focused[siblings] === this.text[siblings]) this.field.focus();
+  }
+
+  /** Applies what the user has changed in the field to the text. */
+  commit() {
+    const { text, field, layout, missed, before } = this;
+    /** @type {Replacement[]} */
+    const typed = text[core].difference(layout.shown, field.value, field.selectionEnd ?? 0);
+    const changes = typed.map(({ from, to, insert }) => ({ from: layout.toText(from), to: layout.toText(to), insert }));
+    const selection = before && mapSelection(before, missed);
+    this.before = undefined;
+    text.edit(missed.length > 0 ? rebase(changes, missed) : changes, { selection, origin: field });
+    // An edit without an effect causes no update, and the field would still lack the missed changes.
+    if (this.missed.length > 0) this.show(selection ?? mapSelection(this.selection(), missed));
+  }
+
+  /** The field's selection, as places in the text of `layout`. */
+  selection() {
+    const { selectionStart, selectionEnd, selectionDirection } = this.field;
+    const [start, end] = [selectionStart, selectionEnd].map((place) => this.layout.toText(place ?? 0));
+    return selectionDirection === "backward" ? { anchor: end, head: start } : { anchor: start, head: end };
+  }
+
+  /**
+   * Catches up after the user's own edit. The field is left alone if it shows the text already.
+   *
+   * @param {Replacement[]} changes
+   */
+  showTyped(changes) {
+    const layout = new Layout(this.text.value, this.field);
+    if (layout.shown === this.field.value) {
+      [this.layout, this.missed] = [layout, []];
+    } else {
+      const last = changes.filter(({ insert }) => insert).pop() ?? changes[0];
+      const caret = mapPlace(last?.to ?? 0, changes, true);
+      this.show({ anchor: caret, head: caret });
+    }
+  }
+
+  /**
+   * Writes the current text to the field.
+   *
+   * @param {TextSelection} selection places in the current text
+   */
+  show({ anchor, head }) {
+    const { field } = this;
+    const { scrollTop, scrollLeft } = field;
+    const layout = new Layout(this.text.value, field);
+    [this.layout, this.missed] = [layout, []];
+    field.value = layout.shown;
+    const [start, end] = [Math.min(anchor, head), Math.max(anchor, head)].map((place) => layout.toField(place));
+    field.setSelectionRange(start, end, head < anchor ? "backward" : "forward");
+    Object.assign(field, { scrollTop, scrollLeft });
+  }
+}
+
+/**
+ * Maps a selection to the new text. Text that is inserted at one of its ends stays outside, and a caret stays before it.
+ *
+ * @param {TextSelection} selection
+ * @param {Replacement[]} changes
+ */
+function mapSelection({ anchor, head }, changes) {
+  const end = mapPlace(Math.max(anchor, head), changes, false);
+  const start = Math.min(end, mapPlace(Math.min(anchor, head), changes, true));
+  return anchor < head ? { anchor: start, head: end } : { anchor: end, head: start };
+}
+
+/**
+ * Returns "undo" or "redo" if the event asks for it, by a key or from a menu.
+ *
+ * @param {KeyboardEvent & InputEvent} event
+ */
+function historyCommand({ type, inputType, key, code, ctrlKey, metaKey, shiftKey, altKey }) {
+  if (type === "beforeinput") return { historyUndo: "undo", historyRedo: "redo" }[inputType];
+  if (type !== "keydown" || !(ctrlKey || metaKey) || altKey) return undefined;
+  // On a keyboard without Latin letters, the shortcuts are where an American keyboard has them.
+  const letter = (key > "\u024f" ? code.replace("Key", "") : key).toLowerCase();
+  if (letter === "z") return shiftKey ? "redo" : "undo";
+  return letter === "y" && ctrlKey ? "redo" : undefined;
+}

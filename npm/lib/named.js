@@ -1,0 +1,72 @@
+// The encoding of named parts: `wire::Named` of the Rust crate, which describes the format.
+
+const HEAD = [1, 19];
+
+/**
+ * @param {[name: string, bytes: Uint8Array][]} parts
+ * @returns {Uint8Array}
+ */
+export function encodeNamed(parts) {
+  const encoder = new TextEncoder();
+  const fields = parts.map(([name, bytes]) => [encoder.encode(name), bytes]).sort(([one], [other]) => compare(one, other));
+  const chunks = [HEAD, leb128(parts.length), ...fields.flat().flatMap((field) => [leb128(field.length), field])];
+  const bytes = new Uint8Array(chunks.reduce((length, chunk) => length + chunk.length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    at += chunk.length;
+  }
+  return bytes;
+}
+
+/**
+ * Returns views of the parts, by name.
+ *
+ * @param {Uint8Array} bytes
+ * @returns {Map<string, Uint8Array>}
+ */
+export function decodeNamed(bytes) {
+  if (bytes.length >= HEAD.length && HEAD.some((byte, index) => bytes[index] !== byte)) {
+    throw new Error(`expected named parts (version ${HEAD[0]}, kind ${HEAD[1]}), found version ${bytes[0]}, kind ${bytes[1]}`);
+  }
+  let at = HEAD.length;
+  const malformed = () => new Error(`truncated, or not a state of named parts, at byte ${Math.min(at, bytes.length)}`);
+  const number = () => {
+    for (let value = 0, weight = 1; at < bytes.length && weight < 2 ** 32; weight *= 128) {
+      value += (bytes[at] & 127) * weight;
+      if (bytes[at++] < 128) return value;
+    }
+    throw malformed();
+  };
+  const field = () => {
+    const length = number();
+    if (length > bytes.length - at) throw malformed();
+    return bytes.subarray(at, (at += length));
+  };
+  const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+  const parts = new Map();
+  for (let count = number(), last; count > 0; count--) {
+    const name = field();
+    if (last && compare(last, name) >= 0) throw malformed();
+    parts.set(decoder.decode(Uint8Array.from(name)), field());
+    last = name;
+  }
+  if (at < bytes.length) throw new Error(`${bytes.length - at} bytes follow the state`);
+  return parts;
+}
+
+/** @param {number} number */
+function leb128(number) {
+  const bytes = [];
+  for (; number >= 128; number >>>= 7) bytes.push((number & 127) | 128);
+  return [...bytes, number];
+}
+
+/**
+ * @param {Uint8Array} one
+ * @param {Uint8Array} other
+ */
+function compare(one, other) {
+  const at = one.findIndex((byte, index) => byte !== other[index]);
+  return at < 0 ? one.length - other.length : one[at] - (other[at] ?? -1);
+}

@@ -1,0 +1,103 @@
+// The base of all classes. `wrappers.js` generates the subclasses, with the methods of each type.
+import * as check from "./checks.js";
+import { Observable, announce, deliver } from "./observable.js";
+import { reuse } from "./reuse.js";
+
+/** @import { Change } from "./types.js" */
+
+/** The object of the WebAssembly glue. */
+export const core = Symbol.for("quipu-crdt.core");
+/** The function that tells a `Parts` of its part's change, and returns the delta of the whole state. */
+export const parent = Symbol.for("quipu-crdt.parent");
+/** The method with which the texts of a state share one undo history. */
+export const shareHistory = Symbol.for("quipu-crdt.shareHistory");
+export const merge = Symbol.for("quipu-crdt.merge");
+export const record = Symbol.for("quipu-crdt.record");
+export const publish = Symbol.for("quipu-crdt.publish");
+export const changed = Symbol.for("quipu-crdt.changed");
+export const cached = Symbol.for("quipu-crdt.cached");
+const cache = Symbol.for("quipu-crdt.cache");
+
+/** A replica whose state is in WebAssembly memory. */
+export class Replica extends Observable {
+  /** @param {any} object an object of the glue */
+  constructor(object) {
+    super();
+    this[core] = object;
+    /** @type {((change: Change) => Uint8Array) | undefined} */
+    this[parent] = undefined;
+    /** @type {{ revision: number, values: Map<string, { revision: number, value: unknown }> }} */
+    this[cache] = { revision: 0, values: new Map() };
+  }
+
+  /**
+   * @param {unknown} bytes
+   * @param {unknown} [origin]
+   */
+  join(bytes, origin) {
+    const delta = check.bytes("bytes", bytes);
+    this[merge](delta);
+    return this[publish]({ delta, local: false, origin }) !== undefined;
+  }
+
+  free() {
+    this[core].free();
+  }
+
+  /**
+   * Joins a delta without telling anybody.
+   *
+   * @param {Uint8Array} delta
+   */
+  [merge](delta) {
+    this[core].join(delta);
+  }
+
+  /**
+   * Announces the last operation to this replica's listeners, if it had an effect. Returns whether it had.
+   *
+   * @param {Change} change
+   */
+  [record](change) {
+    if (!this[core].takeChanged()) return false;
+    this[cache].revision++;
+    this[announce](change);
+    return true;
+  }
+
+  /**
+   * Reports the last operation to all listeners. Returns the delta of the whole state, or nothing if it had no effect.
+   *
+   * @param {Change} change
+   */
+  [publish](change) {
+    if (!this[record](change)) return undefined;
+    const delta = this[parent]?.(change) ?? change.delta;
+    deliver();
+    return delta;
+  }
+
+  /**
+   * Reports a local operation, and returns its delta.
+   *
+   * @param {Uint8Array} delta
+   */
+  [changed](delta) {
+    this[publish]({ delta, local: true, origin: undefined });
+    return delta;
+  }
+
+  /**
+   * Reads a getter of the glue, at most once for each change.
+   *
+   * @param {string} name
+   */
+  [cached](name) {
+    const { revision, values } = this[cache];
+    const old = values.get(name);
+    if (old?.revision === revision) return old.value;
+    const value = reuse(old?.value, this[core][name]);
+    values.set(name, { revision, value });
+    return value;
+  }
+}

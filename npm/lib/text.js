@@ -1,0 +1,156 @@
+// The methods of `Text` for editors. `types.d.ts` documents them, and `wrappers.js` generates the others.
+import { fromEdits } from "./changes.js";
+import * as check from "./checks.js";
+import { Binding, siblings } from "./field.js";
+import { announce, watch } from "./observable.js";
+import { Replica, core, merge, publish, shareHistory } from "./replica.js";
+
+/** @import { Change, Replacement, TextSelection } from "./types.js" */
+
+const editor = Symbol.for("quipu-crdt.editor");
+
+export class Editable extends Replica {
+  /** @param {any} object a `Text` of the glue */
+  constructor(object) {
+    super(object);
+    /** @type {Editable[]} */
+    this[siblings] = [this];
+    /** @type {{ isWatched: boolean, bindings: Set<Binding> }} */
+    this[editor] = { isWatched: false, bindings: new Set() };
+  }
+
+  get canUndo() {
+    return this[core].peek(false) !== undefined;
+  }
+
+  get canRedo() {
+    return this[core].peek(true) !== undefined;
+  }
+
+  /** @param {unknown} delta */
+  apply(delta) {
+    const bytes = check.bytes("delta", delta);
+    const edits = this[core].apply(bytes);
+    this[publish]({ delta: bytes, local: false, origin: undefined });
+    return edits;
+  }
+
+  /**
+   * @param {unknown} changes
+   * @param {{ selection?: TextSelection, origin?: unknown } | null} [options]
+   * @returns {Uint8Array}
+   */
+  edit(changes, options) {
+    const list = replacements(changes);
+    if (typeof (options ?? {}) !== "object") throw check.wrong("options", options, "an object");
+    const { selection, origin } = options ?? {};
+    const ends = check.optional(selectionEnds, "selection", selection) ?? [];
+    const delta = this[core].edit(list.flatMap(({ from, to }) => [from, to]), list.map(({ insert }) => insert), ends);
+    this[publish]({ delta, local: true, origin });
+    return delta;
+  }
+
+  undo() {
+    return revert(this[siblings], false);
+  }
+
+  redo() {
+    return revert(this[siblings], true);
+  }
+
+  endStep() {
+    this[core].endStep();
+  }
+
+  /** @param {any} field */
+  bind(field) {
+    if (typeof field?.selectionStart !== "number") throw check.wrong("field", field, "a <textarea> or an <input> for text");
+    this[watch]();
+    const binding = new Binding(this, field, this[editor].bindings);
+    return () => binding.close();
+  }
+
+  free() {
+    for (const binding of this[editor].bindings) binding.close();
+    super.free();
+  }
+
+  /**
+   * Joins the history of these texts, and adds this text to them.
+   *
+   * @param {Editable[]} texts
+   */
+  [shareHistory](texts) {
+    if (texts.length > 0) {
+      // The glue would read an object of another WebAssembly module as an address in this one.
+      if (texts[0][core].constructor !== this[core].constructor) {
+        throw new TypeError("shape: import the class Text of all parts from the same entry of quipu-crdt");
+      }
+      this[core].shareHistory(texts[0][core], texts.length);
+    }
+    texts.push(this);
+    this[siblings] = texts;
+  }
+
+  /** Edits are computed only for a text that has ever had a listener or a field. */
+  [watch]() {
+    this[editor].isWatched = true;
+    this[core].collectEdits();
+  }
+
+  /** @param {Uint8Array} delta */
+  [merge](delta) {
+    if (this[editor].isWatched) this[core].apply(delta);
+    else super[merge](delta);
+  }
+
+  /** @param {Change} change */
+  [announce](change) {
+    if (!this[editor].isWatched) return;
+    const described = { ...change, changes: fromEdits(this[core].takeEdits()) };
+    super[announce](described);
+    for (const binding of this[editor].bindings) binding.update(described);
+  }
+}
+
+/**
+ * Reverts the newest step of these texts that has a visible effect, and returns the delta of their state.
+ *
+ * @param {Editable[]} texts
+ * @param {boolean} isRedo
+ */
+function revert(texts, isRedo) {
+  for (let key; (key = texts[0][core].peek(isRedo)) !== undefined; ) {
+    const reverted = texts[key][core].revert(isRedo);
+    if (!reverted) continue;
+    const { delta, anchor, head } = reverted;
+    const change = { delta, local: true, origin: undefined, selection: { anchor, head } };
+    return texts[key][publish](change);
+  }
+  return undefined;
+}
+
+/**
+ * Checks the argument `changes`, and fills in its defaults.
+ *
+ * @param {any} changes
+ * @returns {Replacement[]}
+ */
+function replacements(changes) {
+  if (!Array.isArray(changes)) throw check.wrong("changes", changes, "a list of { from, to, insert }");
+  let end = 0;
+  return Array.from(changes, (change, index) => {
+    const name = `changes[${index}]`;
+    const from = check.integer(`${name}.from`, change?.from);
+    if (from < end) throw check.wrong(`${name}.from`, from, `at least ${end}: changes are ascending and do not overlap`);
+    end = check.optional(check.integer, `${name}.to`, change.to) ?? from;
+    if (end < from) throw check.wrong(`${name}.to`, end, `at least ${from}, the start of the change`);
+    return { from, to: end, insert: check.optional(check.string, `${name}.insert`, change.insert) ?? "" };
+  });
+}
+
+/** @type {check.Check<number[]>} */
+function selectionEnds(name, selection) {
+  const { anchor, head = anchor } = Object(selection);
+  return [check.integer(`${name}.anchor`, anchor), check.integer(`${name}.head`, head)];
+}

@@ -1,0 +1,185 @@
+//! The difference between two strings: by lines, then by words, then by characters.
+//!
+//! What a difference keeps matters to a replicated text. Kept characters keep their ids, so concurrent deletions
+//! still apply to them. Replaced characters are inserted anew, once by each replica that replaces them.
+
+use std::convert::Infallible;
+use std::ops::Range;
+
+use similar::algorithms::{DiffHook, myers};
+
+/// A replacement of part of a text. Places are UTF-16 units of the old text.
+pub(crate) struct Replacement<'a> {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) insert: &'a str,
+}
+
+/// The longest passage that is compared by characters, in bytes.
+const CHARACTERS_BYTES_MAX: usize = 4096;
+
+/// The replacements that turn `old` into `new`, ascending.
+///
+/// `caret` is the byte in `new` at which the edit ended. It decides where a repeated character was typed or
+/// deleted.
+pub(crate) fn difference<'a>(old: &str, new: &'a str, caret: Option<usize>) -> Vec<Replacement<'a>> {
+    let (mut byte, mut place) = (0, 0);
+    let mut advance = |to: usize| {
+        place += utf16_len(&old[byte..to]);
+        byte = to;
+        place
+    };
+    let hunks = Pair { old, new }.hunks(caret).into_iter();
+    hunks
+        .filter(|hunk| !hunk.old.is_empty() || !hunk.new.is_empty())
+        .map(|hunk| Replacement {
+            from: advance(hunk.old.start),
+            to: advance(hunk.old.end),
+            insert: &new[hunk.new],
+        })
+        .collect()
+}
+
+fn utf16_len(text: &str) -> usize {
+    if text.is_ascii() { text.len() } else { text.chars().map(char::len_utf16).sum() }
+}
+
+/// Bytes of the old string, and those of the new string that replace them.
+#[derive(Clone)]
+struct Hunk {
+    old: Range<usize>,
+    new: Range<usize>,
+}
+
+#[derive(Clone, Copy)]
+struct Pair<'a> {
+    old: &'a str,
+    new: &'a str,
+}
+
+impl Pair<'_> {
+    fn hunks(self, caret: Option<usize>) -> Vec<Hunk> {
+        let whole = Hunk { old: 0..self.old.len(), new: 0..self.new.len() };
+        // A keystroke inserts or deletes in one place.
+        let before_caret = caret.and_then(|caret| {
+            Some(Hunk { old: 0..self.old.strip_suffix(&self.new[caret..])?.len(), new: 0..caret })
+        });
+        let mut single = before_caret.iter().chain([&whole]).map(|hunk| self.trimmed(hunk));
+        if let Some(hunk) = single.find(|hunk| hunk.old.is_empty() || hunk.new.is_empty()) {
+            return vec![hunk];
+        }
+        let mut lines = self.compare(&whole, line_len);
+        // Blank lines are all alike, so their matches may pair the wrong paragraphs.
+        lines.dedup_by(|next, last| {
+            let merges = !has_word(&self.old[last.old.end..next.old.start]);
+            if merges {
+                (last.old.end, last.new.end) = (next.old.end, next.new.end);
+            }
+            merges
+        });
+        lines.iter().flat_map(|hunk| self.words(hunk)).flat_map(|hunk| self.characters(&hunk)).collect()
+    }
+
+    /// Compares by words. A passage that keeps no word is replaced as a whole, so that two concurrent rewrites
+    /// do not interleave at its spaces.
+    fn words(self, passage: &Hunk) -> Vec<Hunk> {
+        let hunks = self.compare(passage, word_len);
+        let starts = [passage.old.start].into_iter().chain(hunks.iter().map(|hunk| hunk.old.end));
+        let ends = hunks.iter().map(|hunk| hunk.old.start).chain([passage.old.end]);
+        let keeps_word = starts.zip(ends).any(|(start, end)| has_word(&self.old[start..end]));
+        if keeps_word { hunks } else { vec![passage.clone()] }
+    }
+
+    /// Compares by characters, if that keeps two thirds of the passage. Fewer matches are a coincidence.
+    fn characters(self, passage: &Hunk) -> Vec<Hunk> {
+        let passage = self.trimmed(passage);
+        let size = passage.old.len() + passage.new.len();
+        if size <= CHARACTERS_BYTES_MAX {
+            let hunks = self.compare(&passage, char_len);
+            if hunks.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum::<usize>() * 3 <= size {
+                return hunks;
+            }
+        }
+        vec![passage]
+    }
+
+    /// The hunk without the characters that its sides have in common at their start and their end.
+    fn trimmed(self, hunk: &Hunk) -> Hunk {
+        let (old, new) = (&self.old[hunk.old.clone()], &self.new[hunk.new.clone()]);
+        let head = old.floor_char_boundary(old.bytes().zip(new.bytes()).take_while(|(a, b)| a == b).count());
+        let (old, new) = (&old[head..], &new[head..]);
+        let tail = old.bytes().rev().zip(new.bytes().rev()).take_while(|(a, b)| a == b).count();
+        let tail = old.len() - old.ceil_char_boundary(old.len() - tail);
+        let trim = |range: &Range<usize>| range.start + head..range.end - tail;
+        Hunk { old: trim(&hunk.old), new: trim(&hunk.new) }
+    }
+
+    /// Compares the tokens of a passage. `token_len` returns the length of a string's first token.
+    fn compare(self, passage: &Hunk, token_len: fn(&str) -> usize) -> Vec<Hunk> {
+        if passage.old.is_empty() || passage.new.is_empty() {
+            return vec![passage.clone()];
+        }
+        let (old, old_starts) = tokens(self.old, &passage.old, token_len);
+        let (new, new_starts) = tokens(self.new, &passage.new, token_len);
+        let mut matches = Matches(Vec::new());
+        let Ok(()) = myers::diff(&mut matches, &old, 0..old.len(), &new, 0..new.len());
+
+        let (mut hunks, mut next) = (Vec::new(), (0, 0));
+        for (old_at, new_at, count) in matches.0.into_iter().chain([(old.len(), new.len(), 0)]) {
+            if next != (old_at, new_at) {
+                let (old, new) =
+                    (old_starts[next.0]..old_starts[old_at], new_starts[next.1]..new_starts[new_at]);
+                hunks.push(Hunk { old, new });
+            }
+            next = (old_at + count, new_at + count);
+        }
+        hunks
+    }
+}
+
+/// Runs of equal tokens: the first index in the old and in the new tokens, and their number.
+struct Matches(Vec<(usize, usize, usize)>);
+
+impl DiffHook for Matches {
+    type Error = Infallible;
+
+    fn equal(&mut self, old: usize, new: usize, count: usize) -> Result<(), Infallible> {
+        self.0.push((old, new, count));
+        Ok(())
+    }
+}
+
+/// The tokens in a range of bytes, and their starts followed by the end of the range.
+fn tokens<'a>(
+    text: &'a str,
+    range: &Range<usize>,
+    token_len: fn(&str) -> usize,
+) -> (Vec<&'a str>, Vec<usize>) {
+    let (mut tokens, mut starts, mut rest) = (Vec::new(), vec![range.start], &text[range.clone()]);
+    while !rest.is_empty() {
+        let token;
+        (token, rest) = rest.split_at(token_len(rest));
+        tokens.push(token);
+        starts.push(range.end - rest.len());
+    }
+    (tokens, starts)
+}
+
+fn line_len(text: &str) -> usize {
+    text.find('\n').map_or(text.len(), |end| end + 1)
+}
+
+/// A word, or one other character. Scripts from Thai on are mostly written without spaces, so each of their
+/// characters is a token.
+fn word_len(text: &str) -> usize {
+    let is_letter = |char: char| char.is_ascii_alphanumeric() || ('\u{c0}'..'\u{e00}').contains(&char);
+    text.find(|char| !is_letter(char)).unwrap_or(text.len()).max(char_len(text))
+}
+
+fn char_len(text: &str) -> usize {
+    text.chars().next().map_or(0, char::len_utf8)
+}
+
+fn has_word(text: &str) -> bool {
+    text.bytes().any(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii())
+}
