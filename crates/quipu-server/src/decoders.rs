@@ -206,6 +206,10 @@ impl FuzzSite {
             | Message::Synced(_)
             | Message::Subscriptions { .. }
             | Message::ShardPublished { .. }
+            | Message::Raft { .. }
+            | Message::Entries { .. }
+            | Message::ForLeader(_)
+            | Message::SessionLost { .. }
             | Message::ReadKeys(_) => {}
         }
     }

@@ -50,14 +50,15 @@
 //! | `snapshot/` | saved, received and merged snapshots |
 //! | `shared_log/` | replication through a log that all sites share |
 //! | `home/` | commands that need a single decision: requests, blocked clients, escrow |
+//! | `election/` | the elected home: its leader, and the way of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
 mod clock;
-#[expect(dead_code, reason = "no site elects its home yet")]
 mod consensus;
 pub mod data_dir;
+mod election;
 mod founding;
 mod home;
 mod maintenance;
@@ -74,14 +75,16 @@ mod wal;
 
 pub use clock::ClockState;
 pub use consensus::RaftLog;
+pub use election::ElectionStatus;
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::Guard;
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
-    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Hello, IN_SYNC, Input, Message,
-    Now, Outcome, Publication, Reading, Reason, SnapshotStep, StoredMessage, Task, TopicKind, begins_batch,
+    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC, Input,
+    Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, StoredMessage, Task, TopicKind,
+    begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};

@@ -4,6 +4,8 @@ use std::num::NonZeroU64;
 
 use quipu_store::{FORMAT, Mode};
 
+use crate::protocol::Role;
+
 /// The beginning of the address of a site that uses a shared log. The world decides about the rest.
 pub const ON_SHARED_LOG: &str = "log:";
 
@@ -21,6 +23,12 @@ pub struct Settings {
     pub initial_modes: Vec<(Vec<u8>, Mode)>,
     /// The modes of prefixes that the site sets once after its start, as soon as its cluster can store them.
     pub modes: Vec<(Vec<u8>, Mode)>,
+    /// True if a cluster that the site founds elects its home, as soon as it has enough voters.
+    pub elects: bool,
+    /// The site's part in elections.
+    pub role: Role,
+    /// The silence of the leader after which voters elect another one, in milliseconds.
+    pub failover_after: u64,
     /// Minimum growth of the WAL after which a snapshot is saved.
     pub snapshot_after: u64,
     /// Minimum time between the starts of two saved snapshots, in ms. One can fail if the disk is full.
@@ -40,6 +48,9 @@ impl Settings {
             cluster: Some(NonZeroU64::MIN),
             initial_modes: Vec::new(),
             modes: Vec::new(),
+            elects: false,
+            role: Role::Voter,
+            failover_after: 1000,
             snapshot_after: u64::MAX,
             snapshot_every: 0,
             chunk: 256 << 10,

@@ -89,7 +89,11 @@ impl Host {
     /// Returns the context of a step, and the parts that a test may call with it.
     pub(crate) fn parts(&mut self) -> (Cx<'_>, &mut crate::home::Homes, &crate::replication::Peers) {
         let Site { store, replica, homes, peers, .. } = &mut self.site;
-        (Cx { store, replica, wal: &mut self.wal, now: self.now, out: &mut self.out }, homes, peers)
+        (
+            Cx { store, source: None, replica, wal: &mut self.wal, now: self.now, out: &mut self.out },
+            homes,
+            peers,
+        )
     }
 
     pub(crate) fn call(&mut self, line: &str) -> Reply {

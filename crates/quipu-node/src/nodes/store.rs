@@ -244,7 +244,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
         }
     }
     let settings = Settings { chunk: MESSAGE, ..Settings::new(me.node.as_str()) };
-    Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, seed)
+    Site::open(Opened { waiting, ..Opened::from(store) }, settings, seed)
 }
 
 impl Node for StoreNode {

@@ -101,7 +101,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.wal.disk().progress();
     while progress.changed().await.is_ok() {
-        shard.with(|shard, global| shard.note_disk_progress(&global.config))?;
+        shard.with(Shard::note_disk_progress)?;
     }
     Ok(())
 }

@@ -141,6 +141,6 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,
-        format: quipu_store::FORMAT,
+        ..Settings::new("")
     }
 }

@@ -28,6 +28,9 @@ impl Shard {
         }
         let end = self.wal.end();
         self.site.commit(&mut self.wal, now());
+        if self.site.needs_poll() {
+            self.drive(global, |site, wal, effects| site.step(Input::Poll, wal, now(), effects));
+        }
         self.publish_events(global);
         self.invalidate(global, None);
         global.tracking.broadcast(&global.clients);
@@ -114,7 +117,11 @@ impl Shard {
     }
 
     /// Continues everything that has waited for the disk, after it has written or synced something.
-    pub(crate) fn note_disk_progress(&mut self, config: &Config) {
+    pub(crate) fn note_disk_progress(&mut self, global: &mut Global) {
+        if self.site.leadership().is_some() && !global.script.is_paused() {
+            self.step(global, Input::Poll);
+        }
+        let config = &global.config;
         self.release_replies(config);
         self.backlog.update(&self.site.store, &self.wal, config.max_memory);
         if self.site.is_snapshotting() {

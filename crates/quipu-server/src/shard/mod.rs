@@ -161,6 +161,9 @@ impl Shard {
         if let Some(home) = self.site.asked_site(number) {
             self.requests.urgency(home).notify_one();
         }
+        if self.site.needs_poll() {
+            self.request_commit();
+        }
         self.notify_progress();
     }
 

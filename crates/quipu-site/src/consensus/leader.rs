@@ -77,6 +77,13 @@ impl Raft {
         Some(successor.name)
     }
 
+    /// Returns true if this site leads, and has committed entries that it had not sent to a site.
+    pub(crate) fn has_skipped(&self, name: NodeName) -> bool {
+        self.leadership.as_ref().is_some_and(|leadership| {
+            leadership.streams.get(&name).is_none_or(|stream| stream.sent() < self.log.applied())
+        })
+    }
+
     /// Returns the number of milliseconds by which the leader keeps the chain's clock behind its own.
     pub(crate) fn lag(&self) -> u64 {
         self.leadership.as_ref().map_or(0, |leadership| leadership.lag)

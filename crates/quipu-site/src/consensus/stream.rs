@@ -65,6 +65,10 @@ impl EntryStream {
         self.round += 1;
     }
 
+    pub(super) const fn sent(&self) -> Position {
+        self.sent
+    }
+
     pub(super) const fn round(&self) -> u64 {
         self.round
     }

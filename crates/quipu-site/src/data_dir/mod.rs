@@ -18,7 +18,7 @@
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
 //! copies one, and `repair.rs` salvages a damaged one.
 //!
-//! Imports: `replica`, `settings`, `site`.
+//! Imports: `settings`, `site`.
 
 mod backup;
 mod identity;

@@ -8,7 +8,6 @@ use quipu_store::{FrameError, Rope, Store};
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
-use crate::replica::CausalBuffer;
 use crate::site::Opened;
 
 /// An open directory.
@@ -67,7 +66,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
     let tail = Tail { segments: found.segments, snapshot: found.snapshot, ..Tail::default() };
-    let content = Opened { store, waiting: CausalBuffer::default(), last_snapshot };
+    let content = Opened { last_snapshot, ..Opened::from(store) };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
     found.replay_wal(files, must.synced.max(last_snapshot))?;
@@ -114,7 +113,7 @@ impl Found {
                 break;
             }
             for frame in frames {
-                let replayed = self.content.waiting.replay(&mut self.content.store, frame.into());
+                let replayed = self.content.replay(frame);
                 replayed.map_err(|error| OpenError::Unreadable(name.clone(), error))?;
             }
             if next.is_none() {

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 
-use crate::protocol::Hello;
+use crate::protocol::{Hello, Role};
 use crate::settings::{ON_SHARED_LOG, Settings};
 
 /// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
@@ -74,6 +74,10 @@ impl Founding {
 
     /// Notes the hello of the authenticated site at `address`, which was dialled at the time `asked`.
     pub(crate) fn note_answer(&mut self, address: &str, theirs: &Hello, asked: u64, now: u64) {
+        if theirs.role == Role::Witness {
+            // A witness has no content that a new cluster could lose.
+            self.sites.remove(address);
+        }
         let Some(answers) = self.sites.get_mut(address) else { return };
         let incarnation = theirs.incarnation;
         let first =

@@ -7,8 +7,8 @@ use std::time::Duration;
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
-    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, parse_integer,
-    play, run_function_command, split_replies,
+    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, draft, execute,
+    parse_integer, play, run_function_command, split_replies,
 };
 
 use super::channels;
@@ -53,7 +53,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
 }
 
 /// The permissions and limits under which tasks run.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Executor {
     pub(crate) guard: Option<Arc<dyn Guard>>,
     /// A lower limit than [`MAX_REPLY`].
@@ -63,6 +63,8 @@ pub(crate) struct Executor {
 /// The parts of the site that a task reads and changes.
 pub(crate) struct TaskScope<'a> {
     pub(crate) store: &'a mut Store,
+    /// The site's own store, if `store` is a draft.
+    pub(crate) source: Option<&'a mut Store>,
     pub(crate) replica: &'a Replica,
     pub(crate) peers: &'a Peers,
     pub(crate) out: &'a mut Vec<Effect>,
@@ -74,10 +76,11 @@ impl Executor {
         self.guard.as_ref().map(|guard| (guard.gauges().clock)())
     }
 
-    pub(super) fn run(&self, task: &Task, readiness: &Readiness, scope: TaskScope<'_>) -> Vec<u8> {
+    pub(super) fn run(&self, task: &Task, readiness: &Readiness, mut scope: TaskScope<'_>) -> Vec<u8> {
         let store = &mut *scope.store;
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
+            load_watched(task, store, scope.source.as_deref_mut());
             if watched
                 .iter()
                 .any(|(name, digest)| !is_digest(digest) || quipu_store::digest(store, name) != *digest)
@@ -110,6 +113,13 @@ impl Executor {
             }
         }
         reply.0
+    }
+}
+
+/// Copies the keys that a task watches into a draft. Does nothing if there is no `source`.
+pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut Store>) {
+    if let Some(source) = source {
+        task.watched.iter().flatten().for_each(|(name, _)| draft::load(store, source, name));
     }
 }
 
@@ -288,9 +298,11 @@ impl Caller for TaskCaller<'_> {
             Err(problem) => return out.error(problem),
         };
         let call = CommandCall { database, command, arguments: &args[1..] };
-        match self.readiness.refusal(call, self.scope.store, self.scope.replica) {
-            Some(problem) => out.error(&problem),
-            None => quipu_store::run(self.scope.store, database, command, &args[1..], out),
+        let TaskScope { store, source, replica, .. } = &mut self.scope;
+        match (self.readiness.refusal(call, store, replica), source) {
+            (Some(problem), _) => out.error(&problem),
+            (None, Some(source)) => draft::run(store, source, database, command, &args[1..], out),
+            (None, None) => quipu_store::run(store, database, command, &args[1..], out),
         }
     }
 

@@ -10,6 +10,8 @@
 //! - **A site that stops recalls its requests,** and awaits their results. Elements in transit still arrive.
 //! - **Only a new link, a move and a stop go through all requests.** Blocked clients thus cost nothing.
 //!
+//! An elected home is one more home, named [`ELECTED`]. Its leader has a second [`Homes`], for the draft.
+//!
 //! [`Homes`] connects these parts:
 //!
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
@@ -39,14 +41,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::Store;
+use quipu_store::{ELECTED, FORMAT, Store};
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peer, Peers};
 use blocked::{Blocked, BlockedClient};
 use escrow::Escrow;
-use executor::{Executor, TaskScope, error, is_null};
+use executor::{Executor, TaskScope, error, is_null, load_watched};
 use inbox::{Inbox, ReceivedRequest};
 use orphans::Orphans;
 use readiness::Readiness;
@@ -124,14 +126,23 @@ impl Homes {
         Self { readiness: Readiness::new(is_new, store, replica), ..Self::default() }
     }
 
+    /// Creates the state of a new leader's draft. A draft has all earlier decisions.
+    pub(crate) fn for_draft() -> Self {
+        Self { readiness: Readiness::ready(), ..Self::default() }
+    }
+
     /// Returns the reply to a command that can block, or else the number of its request.
     pub(crate) fn wait(&mut self, task: Task, scope: TaskScope<'_>, now: Now) -> Result<Vec<u8>, u64> {
-        let TaskScope { store, replica, peers, out } = scope;
+        let TaskScope { store, replica, peers, out, .. } = scope;
         let decides = self.readiness.decides(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
         let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
         if runs_here {
-            let reply = self.executor.run(&task, &self.readiness, TaskScope { store, replica, peers, out });
+            let reply = self.executor.run(
+                &task,
+                &self.readiness,
+                TaskScope { store, source: None, replica, peers, out },
+            );
             if !is_null(&reply) {
                 return Ok(reply);
             }
@@ -151,7 +162,8 @@ impl Homes {
 
     pub(crate) fn send_requests(&mut self, home: NodeName, peers: &Peers, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
-        self.requests.send(home, peers.get(home).map_or(0, Peer::reads), cx);
+        let format = if home.as_str() == ELECTED { FORMAT } else { peers.get(home).map_or(0, Peer::reads) };
+        self.requests.send(home, format, cx);
     }
 
     /// Ends the own requests that this site can decide by now, or whose home is silent.
@@ -222,7 +234,7 @@ impl Homes {
             self.forget_received(name, store);
         }
         let version = Arc::new(version);
-        let known = peers.get(name).map_or(0, Peer::known);
+        let known = peers.get_linked(name).map_or(u64::MAX, Peer::known);
         let inbox = self.inboxes.entry(name).or_default();
         for (number, task) in requests {
             let to = ReplyTo { incarnation, number, before };
@@ -248,6 +260,11 @@ impl Homes {
         self.inboxes.entry(name).or_default().scripts.set(hash, text);
     }
 
+    /// Returns true if received requests have not run yet.
+    pub(crate) fn has_requests(&self) -> bool {
+        self.inboxes.values().any(Inbox::has_requests)
+    }
+
     /// Takes a site for which there are new results.
     pub(crate) fn take_answered(&mut self) -> Option<NodeName> {
         self.answered.pop_first()
@@ -259,9 +276,7 @@ impl Homes {
         self.orphans.settle(peers, cx);
         self.positions.note(cx.wal.end(), cx.now);
         self.follow_moves(cx);
-        let has_work = cx.store.watches.has_ready()
-            || self.blocked.is_stalled()
-            || self.inboxes.values().any(Inbox::has_requests);
+        let has_work = cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
         if has_work && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall);
             // Blocked clients come before new requests.
@@ -343,8 +358,9 @@ impl Homes {
     }
 
     fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
-        let Cx { store, replica, out, .. } = cx;
-        self.executor.run(task, &self.readiness, TaskScope { store, replica, peers, out })
+        let Cx { store, source, replica, out, .. } = cx;
+        let source = source.as_deref_mut();
+        self.executor.run(task, &self.readiness, TaskScope { store, source, replica, peers, out })
     }
 
     /// Appends new results to the WAL. Others get them once they are durable.
@@ -361,7 +377,7 @@ impl Homes {
         let end = self.executor.clock().map(|now| now + MAX_TURN);
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides(cx)
-                && !self.is_congested(name, peers)
+                && !self.is_congested(name, peers, cx)
                 && let Some(request) =
                     self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store, cx.now.steady))
             {
@@ -380,7 +396,8 @@ impl Homes {
         let ReceivedRequest { version, known, to, mut task } = request;
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only it can deny a result.
-            let has_key = peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+            let has_key = cx.source.is_some()
+                || peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
             !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(to.id())
@@ -398,6 +415,7 @@ impl Homes {
             // The comparison reads the latest changes from the WAL.
             self.commit_results(cx);
             cx.commit();
+            load_watched(&task, cx.store, cx.source.as_deref_mut());
             self.positions.check(&mut task, &version, known, cx);
         }
         self.run_or_block(to, task, peers, cx);
@@ -452,7 +470,7 @@ impl Homes {
         {
             return;
         }
-        if is_remote && self.is_congested(to.incarnation.node, peers) {
+        if is_remote && self.is_congested(to.incarnation.node, peers, cx) {
             // The task is a received request again, and runs once its site is no longer congested.
             let request = ReceivedRequest { version: Arc::default(), known: 0, to, task };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
@@ -462,8 +480,9 @@ impl Homes {
     }
 
     /// Returns true if a site has to confirm results before it gets more.
-    fn is_congested(&mut self, name: NodeName, peers: &Peers) -> bool {
-        let known = peers.get(name).map_or(0, Peer::known);
+    fn is_congested(&mut self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
+        // The results in a draft's earlier frames count towards its leader's limit on open entries.
+        let known = if cx.source.is_some() { u64::MAX } else { peers.get(name).map_or(0, Peer::known) };
         self.inboxes.get_mut(&name).is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
     }
 }

@@ -6,14 +6,17 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, results_of};
+use quipu_store::{ChainReport, ELECTED, FORMAT, results_of};
 
 use super::executor::put_back;
 use super::requests::Requests;
-use crate::protocol::Task;
+use crate::protocol::{MAX_CLOCK_SKEW, Task};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use crate::wal;
+
+/// Time after a start within which an elected home can still commit earlier requests, in milliseconds.
+const OPEN_FOR: u64 = 10_000 + MAX_CLOCK_SKEW;
 
 /// The requests of earlier incarnations whose results may still arrive.
 #[derive(Default)]
@@ -57,6 +60,10 @@ impl Orphans {
         // A home forgets the requests of an ended link, so it has no more results once its frames are here.
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
+        // An entry from after this start follows all that an elected home had proposed before.
+        let is_open =
+            |report: ChainReport| peers.started().is_none_or(|started| report.time < started + OPEN_FOR);
+        awaited.extend(ChainReport::of(cx.store).is_some_and(is_open).then(|| NodeName::new(ELECTED)));
         self.requests.retain(|home, _| awaited.contains(&NodeName::new(home)));
     }
 }

@@ -88,6 +88,11 @@ impl Readiness {
         }
     }
 
+    /// Returns the readiness of a store that has all decisions.
+    pub(super) fn ready() -> Self {
+        Self { is_ready: true, has_started: true, ..Self::default() }
+    }
+
     pub(crate) fn note_behind(&mut self, store: &mut Store) {
         self.is_behind = true;
         self.is_ready = false;
@@ -160,10 +165,19 @@ impl Readiness {
         if self.has_lost_changes(store) {
             return;
         }
+        self.confirm_moves(store, None, peers, now);
+    }
+
+    /// Does the work of [`Self::take_over`]. `host` is the site's own store if `store` is a draft.
+    pub(crate) fn confirm_moves(&mut self, store: &mut Store, host: Option<&Store>, peers: &Peers, now: Now) {
         while let Some((prefix, time)) = store.handed_over() {
             // The time since a hand-over from before this start says nothing about the clocks.
             let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
-            let lag = if is_recent { now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW) } else { 0 };
+            let lag = match host.filter(|host| store.homes.has_come_from(&prefix, host.id().node)) {
+                Some(host) => host.lag(),
+                None if is_recent => now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW),
+                None => 0,
+            };
             store.set_lag(lag.max(store.lag()));
             self.follows = true;
             store.set_home(&prefix, store.id().node.as_str(), false);

@@ -15,7 +15,7 @@ use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
 use crate::protocol::{Effect, Message, Now, Outcome, Task};
 use crate::replica::{Cx, Replica};
-use crate::replication::{MAX_SILENCE, Peers};
+use crate::replication::{Peers, max_silence};
 
 /// Longest time for which a client waits after the result of the previous request, in milliseconds.
 const TIMEOUT: u64 = 10_000;
@@ -178,7 +178,7 @@ impl Requests {
     }
 
     /// Sends all requests again over the next link to a home.
-    pub(super) fn unlink(&mut self, home: NodeName) {
+    pub(crate) fn unlink(&mut self, home: NodeName) {
         let Some(RequestQueue { unsent, repeats, scripts, .. }) = self.outboxes.get_mut(&home) else {
             return;
         };
@@ -205,6 +205,11 @@ impl Requests {
         let version = Bytes::new(&version);
         let requests = requests.iter().map(|(serial, task)| (*serial, Cow::Borrowed(&**task))).collect();
         cx.send(home, &Message::Requests { incarnation, version, before: self.before(), requests });
+    }
+
+    /// Returns true if requests for a home wait to be sent.
+    pub(crate) fn has_unsent(&self, home: NodeName) -> bool {
+        self.outboxes.get(&home).is_some_and(|outbox| !outbox.unsent.is_empty())
     }
 
     /// Takes the next request whose home is this site, with its task unless it is withdrawn.
@@ -256,7 +261,7 @@ impl Requests {
                 // The home works through a pipeline.
                 request.since = request.since.max(time);
             }
-            if now - request.present >= MAX_SILENCE || now - request.since >= TIMEOUT {
+            if now - request.present >= max_silence(request.home.as_str()) || now - request.since >= TIMEOUT {
                 let outcome =
                     request.serial.map_or(Outcome::Refused(request.home.to_string()), |_| Outcome::Unknown);
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);

@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 
 use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::{Mode, Store, affects};
+use quipu_store::{Frame, Mode, Store, affects, draft};
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, version_up_to};
@@ -138,21 +138,26 @@ fn search(
     let mut checked = version.clone();
     let mut position = start.max(cx.wal.begin());
     let mut size = 0;
-    while position < cx.wal.end()
-        && let Some(Entry { frame, next, .. }) = cx.wal.read(position)
-    {
-        position = next;
+    let mut check = |frame: &Frame| {
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
         if size > limit {
             return Some(SearchResult::TooMuch);
         }
-        if frame.last > number && affects(&frame.bytes, names) {
-            return Some(SearchResult::Change);
-        }
         if frame.first <= number + 1 {
             checked.join(&version_up_to(frame.incarnation, frame.last));
         }
+        (frame.last > number && affects(&frame.bytes, names)).then_some(SearchResult::Change)
+    };
+    while position < cx.wal.end()
+        && let Some(Entry { frame, next, .. }) = cx.wal.read(position)
+    {
+        position = next;
+        if let Some(result) = check(frame) {
+            return Some(result);
+        }
     }
-    checked.includes(&cx.store.version()).then_some(SearchResult::Nothing)
+    // The proposals of an elected home are not in the WAL yet.
+    let proposed = draft::open_frames(cx.store).find_map(check);
+    proposed.or_else(|| checked.includes(&cx.store.version()).then_some(SearchResult::Nothing))
 }

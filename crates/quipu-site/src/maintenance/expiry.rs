@@ -1,11 +1,12 @@
 //! The removal of expired keys. A key stays, hidden, until no member can extend its TTL any more.
 //!
 //! A linked member cannot once its clock is past the expiry. An unlinked one cannot if it never had the key.
+//! An elected home counts as a linked member, with its latest entry as its heartbeat.
 
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{Store, ordered};
+use quipu_store::{ChainReport, Store, ordered};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, Replica, members};
@@ -29,11 +30,21 @@ pub(crate) fn expire(
     }
     let mut others = members::others(store);
     let hidden = others.iter().map(|name| peers.get(*name).map_or(0, Peer::time)).min();
-    let mut count =
-        store.expire(0, hidden.unwrap_or(now.wall), &peers.known_by_all(&others, store), MAX_EXPIRED);
+    let decided = ChainReport::of(store).map_or(u64::MAX, |report| report.time);
+    let mut count = store.expire(
+        0,
+        hidden.unwrap_or(now.wall).min(decided),
+        &peers.known_by_all(&others, store),
+        MAX_EXPIRED,
+    );
     if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
         others.retain(|name| peers.is_linked(*name));
-        count = count.max(store.expire(since, until, &peers.known_by_all(&others, store), MAX_EXPIRED));
+        count = count.max(store.expire(
+            since,
+            until.min(decided),
+            &peers.known_by_all(&others, store),
+            MAX_EXPIRED,
+        ));
     }
     count == MAX_EXPIRED
 }

@@ -5,7 +5,7 @@ use quipu_store::OLDEST;
 
 use crate::protocol::Effect;
 use crate::replica::{Cx, members};
-use crate::replication::{Peer, Peers};
+use crate::replication::{Peer, Peers, VoteLinks};
 
 /// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because
 /// two sites could otherwise connect to each other at the same moment again and again.
@@ -39,15 +39,17 @@ impl Membership {
     }
 
     /// Asks for links to the members without one, and to the sites to join.
-    pub(crate) fn dial(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn dial(&mut self, peers: &Peers, votes: &VoteLinks, cx: &mut Cx<'_>) {
         if cx.now.steady < self.next_dial {
             return;
         }
         self.next_dial = cx.now.steady + cx.random(DIAL_EVERY);
         let members = members::addresses(cx.store);
-        let is_absent = |name| name != cx.store.id().node && !peers.is_linked(name);
+        let is_absent =
+            |name| name != cx.store.id().node && !peers.is_linked(name) && votes.get(name).is_none();
         let absent = members.iter().filter(|(name, _)| is_absent(NodeName::new(name)));
-        let is_unknown = |peer: &&String| !members.values().any(|address| address == *peer);
+        let is_unknown =
+            |peer: &&String| !members.values().any(|address| address == *peer) && !votes.has_address(peer);
         let unknown = cx.replica.settings().peers.iter().filter(is_unknown);
         cx.out.extend(absent.map(|(_, address)| address).chain(unknown).cloned().map(Effect::Dial));
     }

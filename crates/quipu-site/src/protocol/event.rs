@@ -16,6 +16,8 @@ pub enum Input<'a> {
     Received(NodeName, &'a [u8]),
     /// The link to a site can take about this many bytes. It comes every 100 ms, and soon after a commit.
     Room(NodeName, usize),
+    /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). Every other input polls, too.
+    Poll,
     /// The link to a site has ended.
     Unlinked(NodeName),
     /// The disk can take a further part of the snapshot that is [being saved](crate::Site::is_snapshotting).

@@ -7,6 +7,7 @@ use quipu_store::{FrameError, Rope};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
+use super::raft::RaftMessage;
 use super::task::Task;
 use super::time::Reading;
 use super::topic::TopicKind;
@@ -133,6 +134,45 @@ pub enum Message<'a> {
         /// The message.
         payload: &'a Bytes,
     },
+    /// A heartbeat, a vote or an acknowledgement among the sites of an elected home. Since format 6.
+    Raft {
+        /// The chain that the message is about.
+        chain: ReplicaId,
+        /// The message.
+        #[serde(borrow)]
+        message: RaftMessage<'a>,
+    },
+    /// Like [`Message::Raft`], but with entries. They travel behind the frames that they have seen.
+    Entries {
+        /// The chain that the message is about.
+        chain: ReplicaId,
+        /// The message.
+        #[serde(borrow)]
+        message: RaftMessage<'a>,
+    },
+    /// A message for the elected home. A site that is not the leader relays it. Since format 6.
+    ForLeader(#[serde(borrow)] Envelope<'a>),
+    /// The leader lacks a message of a session, so its site must begin a new one. Since format 6.
+    SessionLost {
+        /// The site that has sent the [envelopes](Envelope).
+        site: &'a str,
+        /// The number of the session.
+        session: u64,
+    },
+}
+
+/// A numbered message on its way to the leader. Unlike a link, that way can lose messages without ending.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct Envelope<'a> {
+    /// The site whose clients ask.
+    pub(crate) site: &'a str,
+    /// The number of the session. Later sessions have greater ones.
+    pub(crate) session: u64,
+    /// The number of earlier messages in the session.
+    pub(crate) sequence: u64,
+    /// An encoded [`Message::Requests`] or [`Message::Script`], or nothing for a keepalive.
+    #[serde(borrow)]
+    pub(crate) content: &'a Bytes,
 }
 
 /// The state of a site that has refused a snapshot.
@@ -168,8 +208,8 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            [0 | 15 | 16, ..] => Self::Heartbeat,
-            [1..=4, ..] => Self::Data,
+            [0 | 15 | 16 | 22, ..] => Self::Heartbeat,
+            [1..=4 | 23, ..] => Self::Data,
             [5 | 21, ..] => Self::PubSub,
             _ => Self::Request,
         }
@@ -209,6 +249,7 @@ impl<'a> Message<'a> {
             Self::Published { channel, payload } | Self::ShardPublished { channel, payload } => {
                 channel.len() + payload.len()
             }
+            Self::ForLeader(envelope) => envelope.content.len() + 48,
             _ => 48,
         };
         let room = Vec::with_capacity(content + 16);
@@ -223,6 +264,18 @@ fn encode_bytes(kind: u8, bytes: &Rope) -> Rope {
     let mut message = Rope::from(head);
     message.append(bytes);
     message
+}
+
+/// The part that a site takes in the election of a home. The numbers are sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Role {
+    /// The site can be a voter, and the leader.
+    #[default]
+    Voter = 0,
+    /// The site has the content, but never votes.
+    NonVoter = 1,
+    /// The site only votes. It has no content, and is no member.
+    Witness = 2,
 }
 
 /// The first message of each end of a link. It shows who the site is, and which formats it can read.
@@ -248,9 +301,12 @@ pub struct Hello {
     #[serde(skip)]
     pub directory: u64,
     /// The checksum of the site's list of peers while it could help to found a cluster, or else 0. It follows
-    /// the directory unless it is 0. Since format 6.
+    /// the directory, unless it is 0 and nothing follows. Since format 6.
     #[serde(skip)]
     pub founding: u32,
+    /// The site's part in elections. It comes last, unless it is the default. Since format 6.
+    #[serde(skip)]
+    pub role: Role,
 }
 
 const fn first_release() -> (u8, u8) {
@@ -267,8 +323,11 @@ impl Hello {
             postcard::to_extend(self, vec![Self::BEGIN]).expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
-        if self.founding != 0 {
+        if self.founding != 0 || self.role != Role::Voter {
             bytes.extend(self.founding.to_le_bytes());
+        }
+        if self.role != Role::Voter {
+            bytes.push(self.role as u8);
         }
         bytes
     }
@@ -289,6 +348,11 @@ impl Hello {
             hello.directory = rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
             hello.founding =
                 rest.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |list| u32::from_le_bytes(*list));
+            hello.role = match rest.get(12) {
+                None | Some(0) => Role::Voter,
+                Some(2) => Role::Witness,
+                Some(_) => Role::NonVoter,
+            };
         }
         Ok(hello)
     }

@@ -18,7 +18,7 @@ pub use event::{
     StoredMessage,
 };
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
-pub use message::{Class, Divergence, Hello, Message};
+pub use message::{Class, Divergence, Envelope, Hello, Message, Role};
 pub(crate) use raft::AppendedEntry;
 pub use raft::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub(crate) use task::arg_slices;

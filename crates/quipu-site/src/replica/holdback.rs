@@ -1,7 +1,8 @@
 //! Own frames that no other site may get before they are durable.
 //!
 //! After a crash, a home must know the results that it has sent. After a power cut, a site must know which
-//! units of a stock it has sold or transferred, or it would sell them again.
+//! units of a stock it has sold or transferred, or it would sell them again. For the same reason, it must know
+//! that it has handed its keys to an elected home.
 
 use crate::wal::Wal;
 
@@ -10,7 +11,7 @@ use crate::wal::Wal;
 pub(crate) struct Holdback {
     /// The end of the WAL after the latest result of a request.
     results: u64,
-    /// The end of the WAL after the latest sale or transfer.
+    /// The end of the WAL after the latest sale or transfer, of units or of keys.
     escrow: u64,
     /// True while a start would count the directory as behind. Results may then leave unsynced.
     is_marked: bool,

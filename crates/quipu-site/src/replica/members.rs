@@ -4,9 +4,16 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{HOMES, MODES, Mode, Store, ordered};
+use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, ordered};
 
+use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
+
+/// The beginning of the field for a witness. Its name follows.
+const WITNESS: &[u8] = b"\0witness:";
+
+/// The field that exists from the founding with [`Settings::elects`] until the home is elected.
+const ELECTS: &[u8] = b"\0elects";
 
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -39,8 +46,47 @@ pub(crate) fn found(store: &mut Store, number: u64, settings: &Settings) {
         store.write_format(settings.format);
         store.set_home(b"", store.id().node.as_str(), false);
     }
+    if settings.elects {
+        store.write_reserved(ELECTS, b"1");
+    }
     set_modes(store, &settings.initial_modes);
     set_modes(store, &settings.modes);
+}
+
+/// Returns true if the cluster was founded to elect its home, and has not begun to.
+pub(crate) fn awaits_election(store: &Store) -> bool {
+    store.reserved_field(ELECTS).is_some()
+}
+
+pub(crate) fn note_elected(store: &mut Store) {
+    store.remove_reserved(ELECTS);
+}
+
+/// Returns the witnesses that have linked to a member, and were not forgotten since.
+pub(crate) fn witnesses(store: &Store) -> Vec<NodeName> {
+    let fields = store.reserved_fields(WITNESS).into_iter();
+    fields.map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[WITNESS.len()..]))).collect()
+}
+
+/// Adds a witness or removes it. Returns false if nothing had to change.
+pub(crate) fn set_witness(store: &mut Store, name: NodeName, is_witness: bool) -> bool {
+    let field = [WITNESS, name.as_str().as_bytes()].concat();
+    match (store.reserved_field(&field).is_some(), is_witness) {
+        (false, true) => store.write_reserved(&field, b"1"),
+        (true, false) => store.remove_reserved(&field),
+        _ => return false,
+    }
+    true
+}
+
+/// Binds a witness to the cluster of a site, and notes that site's address for dialling.
+pub(crate) fn note_site_of_witness(store: &mut Store, site: &Hello) {
+    let name = NodeName::new(&site.site);
+    for (field, value) in [("", &site.cluster.to_string()), (name.as_str(), &site.address)] {
+        if store.reserved_field(field.as_bytes()).as_deref() != Some(value.as_bytes()) {
+            store.write_reserved(field.as_bytes(), value.as_bytes());
+        }
+    }
 }
 
 /// Sets the modes of prefixes that have another one. Returns false if the format has no modes.
@@ -56,8 +102,12 @@ pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
     true
 }
 
-/// Removes all other members, and gives the cluster a new number.
+/// Removes all other members, ends an elected home, and gives the cluster a new number.
 pub(crate) fn leave(store: &mut Store, number: u64) {
+    take_homes_of(store, ELECTED);
+    for name in witnesses(store) {
+        set_witness(store, name, false);
+    }
     for name in others(store) {
         remove(store, name.as_str());
     }
@@ -67,10 +117,14 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
 
 /// Removes a member, and moves its homes here.
 pub(crate) fn remove(store: &mut Store, name: &str) {
+    take_homes_of(store, name);
+    store.remove_reserved(name.as_bytes());
+}
+
+fn take_homes_of(store: &mut Store, name: &str) {
     for prefix in prefixes_of(store, name) {
         store.set_home(&prefix, store.id().node.as_str(), true);
     }
-    store.remove_reserved(name.as_bytes());
 }
 
 /// Returns the prefixes of the keys whose home a site is.

@@ -20,7 +20,7 @@ use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
 use quipu_store::{Frame, FrameError, Rope, Store};
 
 use crate::clock::Clock;
-use crate::protocol::{Effect, Message, Now};
+use crate::protocol::{Effect, Message, Now, Role};
 use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
 pub use causal_buffer::CausalBuffer;
@@ -74,7 +74,9 @@ impl Replica {
         };
         // The first tick knows more.
         store.recent.allow_flush(false);
-        if members::cluster(store) == 0 {
+        if replica.is_witness() {
+            replica.refusal = Some(Refusal::Loading);
+        } else if members::cluster(store) == 0 {
             match replica.settings.cluster {
                 Some(number) => members::found(store, number.get(), &replica.settings),
                 None => replica.refusal = Some(Refusal::Loading),
@@ -88,7 +90,7 @@ impl Replica {
         for frame in store.take_frames() {
             wal.append(frame, now.steady);
         }
-        if store.directories.take_traded() {
+        if store.directories.take_traded() | store.homes.take_handed_to_chain() {
             self.holdback.note_escrow(wal.end());
         }
     }
@@ -163,6 +165,10 @@ impl Replica {
         self.only_reads
     }
 
+    pub(crate) const fn is_witness(&self) -> bool {
+        matches!(self.settings.role, Role::Witness)
+    }
+
     /// Returns true if the store has changes that heartbeats cannot confirm yet.
     pub(crate) const fn has_unconfirmed(&self) -> bool {
         self.confirmed.is_behind()
@@ -184,6 +190,8 @@ impl Replica {
 /// The context of one step: everything with which a part changes the content and causes effects.
 pub(crate) struct Cx<'a> {
     pub(crate) store: &'a mut Store,
+    /// The site's own store, if `store` is the draft of an elected home.
+    pub(crate) source: Option<&'a mut Store>,
     pub(crate) replica: &'a mut Replica,
     pub(crate) wal: &'a mut dyn Wal,
     pub(crate) now: Now,
@@ -203,13 +211,19 @@ impl Cx<'_> {
         self.out.push(Effect::LinkState(link, state.into()));
     }
 
+    /// Ends the open frame, and appends it to the WAL. A draft keeps its frames, which its leader proposes.
     pub(crate) fn commit(&mut self) {
-        self.replica.commit(self.store, self.wal, self.now);
+        match self.source {
+            None => self.replica.commit(self.store, self.wal, self.now),
+            Some(_) => self.store.take_frames().for_each(drop),
+        }
     }
 
     /// Notes that the WAL ends with the result of a request. Own frames are held back until it is durable.
     pub(crate) fn hold_back_results(&mut self) {
-        self.replica.holdback.note_results(self.wal.end());
+        if self.source.is_none() {
+            self.replica.holdback.note_results(self.wal.end());
+        }
     }
 
     /// Returns the position of the WAL up to which others may have this site's own frames.

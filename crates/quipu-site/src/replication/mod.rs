@@ -2,6 +2,7 @@
 //!
 //! `peers.rs` has the handshake, and each site's state and link. `progress.rs` chooses the next frames.
 //! `syncs.rs` asks peers for an fsync. `audience.rs` has the numbers of subscribers.
+//! `vote_links.rs` has the links of witnesses.
 //!
 //! Imports: `protocol`, `replica`, `settings`, `wal`.
 
@@ -9,9 +10,11 @@ mod audience;
 mod peers;
 mod progress;
 mod syncs;
+mod vote_links;
 
 pub use audience::Audience;
 pub use peers::{Backlog, Peer};
-pub(crate) use peers::{Heartbeat, MAX_SILENCE, Peers};
-pub(crate) use progress::FrameProgress;
+pub(crate) use peers::{Heartbeat, MAX_SILENCE, Peers, max_silence};
+pub(crate) use progress::{FrameProgress, Sender};
 pub use syncs::Syncs;
+pub(crate) use vote_links::VoteLinks;

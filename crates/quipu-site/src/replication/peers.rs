@@ -3,19 +3,27 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Cursor, Frame, Store, ordered};
+use quipu_store::{ChainReport, Cursor, ELECTED, Frame, Store, ordered};
 use serde_bytes::Bytes;
 
 use super::audience::Audience;
-use super::progress::FrameProgress;
+use super::progress::{FrameProgress, Sender};
 use crate::protocol::{
-    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason,
+    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason, Role,
 };
 use crate::replica::{Cx, Replica, members, version_up_to};
 use crate::settings::ON_SHARED_LOG;
 
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
 pub(crate) const MAX_SILENCE: u64 = 2000;
+
+/// Time without a leader after which the elected home counts as unreachable, in milliseconds.
+const MAX_VACANCY: u64 = 5000;
+
+/// Returns the time without a sign after which a site counts as unreachable, in milliseconds.
+pub(crate) fn max_silence(site: &str) -> u64 {
+    if site == ELECTED { MAX_VACANCY } else { MAX_SILENCE }
+}
 
 /// Time for which a site may lack changes that the WAL no longer has, before it receives a snapshot, in
 /// milliseconds. Another site could have the changes.
@@ -28,17 +36,20 @@ pub(crate) struct Peers {
     all: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     forgotten: BTreeMap<NodeName, VersionVector>,
-    /// This site's version at its start, until all members have it.
-    at_start: Option<VersionVector>,
+    /// This site's version at its start, and true once all members have it.
+    at_start: VersionVector,
+    has_folded: bool,
     /// The wall clock soon after the start.
     started: Option<u64>,
     /// The number of the latest [`Message::ReadKeys`], and that message.
     read_keys: (u64, Vec<u8>),
+    /// The wall clock since which no leader of the elected home is known.
+    vacant_since: Option<u64>,
 }
 
 impl Peers {
     pub(crate) fn new(at_start: VersionVector) -> Self {
-        Self { at_start: Some(at_start), ..Self::default() }
+        Self { at_start, ..Self::default() }
     }
 
     /// Begins a link, unless there is one. Returns true if it is new.
@@ -94,7 +105,7 @@ impl Peers {
     }
 
     pub(crate) fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, cx: &mut Cx<'_>) {
-        let has_ours = self.at_start.as_ref().is_some_and(|at_start| heartbeat.version.includes(at_start));
+        let has_ours = heartbeat.version.includes(&self.at_start);
         if let Some(peer) = self.all.get_mut(&name) {
             peer.receive(name, heartbeat, has_ours, cx);
         }
@@ -128,11 +139,13 @@ impl Peers {
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
     /// site without others could be a copy of another such site, and both would fold the same increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
-        if !others.is_empty()
+        if !self.has_folded
+            && !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
-            && let Some(at_start) = self.at_start.take()
+            && ChainReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
         {
-            store.fold_earlier_incarnations(&at_start);
+            self.has_folded = true;
+            store.fold_earlier_incarnations(&self.at_start);
         }
     }
 
@@ -144,7 +157,13 @@ impl Peers {
     /// Lets the absence of members begin at this time, because earlier times are from another clock.
     pub(crate) fn restart_absences(&mut self, time: u64) {
         self.started = self.started.map(|_| time);
+        self.vacant_since = self.vacant_since.map(|_| time);
         self.all.values_mut().for_each(|peer| peer.unlinked = peer.unlinked.map(|_| time));
+    }
+
+    /// Notes whether the elected home lacks a leader that this site can reach.
+    pub(crate) fn note_vacancy(&mut self, is_vacant: bool, store: &Store) {
+        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(|| store.now()));
     }
 
     pub(crate) fn get_mut(&mut self, name: NodeName) -> Option<&mut Peer> {
@@ -215,11 +234,14 @@ impl Peers {
         if site == store.id().node.as_str() {
             return Some(0);
         }
+        if site == ELECTED {
+            return Some(self.vacant_since.map_or(0, |since| store.now().saturating_sub(since)));
+        }
         Some(store.now().saturating_sub(self.get_linked(NodeName::new(site))?.heard()))
     }
 
     pub(crate) fn is_reachable(&self, site: &str, store: &Store) -> bool {
-        self.silence_of(site, store).is_some_and(|silence| silence < MAX_SILENCE)
+        self.silence_of(site, store).is_some_and(|silence| silence < max_silence(site))
     }
 
     /// Returns the versions of all sites, including the forgotten ones.
@@ -227,10 +249,10 @@ impl Peers {
         self.all.values().map(|peer| &peer.version).chain(self.forgotten.values())
     }
 
-    /// Returns the changes that this site and all these others have.
+    /// Returns the changes that this site and all these others have, and that an elected home has seen.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
         let mut common = VersionVector::default();
-        for (incarnation, number) in store.version().iter() {
+        for (incarnation, number) in ChainReport::version(store).unwrap_or_else(|| store.version()).iter() {
             let known =
                 others.iter().map(|name| self.get(*name).map_or(0, |peer| peer.version.of(incarnation)));
             common.join(&version_up_to(incarnation, known.fold(number, u64::min)));
@@ -251,6 +273,8 @@ pub struct Peer {
     /// The incarnation that began the link. A snapshot replaces it, maybe before slower handshakes end.
     linked_as: Option<ReplicaId>,
     reads: u8,
+    /// The number of the site's directory, if the site can vote.
+    voter: Option<u64>,
     progress: FrameProgress,
     known: u64,
     /// The first WAL position that a `FLUSHALL` of the site can need, as it may have lacked the frame.
@@ -332,6 +356,11 @@ impl Peer {
         self.is_idle
     }
 
+    /// Returns the number of the site's directory, if the site can vote.
+    pub(crate) const fn voter(&self) -> Option<u64> {
+        self.voter
+    }
+
     pub(crate) fn writes_as(&self, incarnation: ReplicaId) -> bool {
         self.incarnation == Some(incarnation)
     }
@@ -386,6 +415,7 @@ impl Peer {
         self.incarnation = Some(hello.incarnation);
         self.linked_as = self.incarnation;
         self.reads = hello.formats.1;
+        self.voter = Some(hello.directory).filter(|directory| *directory != 0 && hello.role == Role::Voter);
         self.arrived = 0;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
@@ -461,9 +491,19 @@ impl Peer {
     }
 
     /// Sends what the site lacks, unless the shared log brings them. Returns false if a read fails.
-    pub(crate) fn send_frames(&mut self, name: NodeName, room: usize, cx: &mut Cx<'_>) -> bool {
+    /// `owns_chain` is as in [`Sender`].
+    pub(crate) fn send_frames(
+        &mut self,
+        name: NodeName,
+        room: usize,
+        owns_chain: bool,
+        cx: &mut Cx<'_>,
+    ) -> bool {
         let me = cx.name();
-        let sendable = cx.sendable();
+        // A voter accepts a proposal only with its causal past.
+        let absent = self.absent.1.keys().copied().filter(|_| cx.store.homes.chain().is_some());
+        let urgent: Vec<NodeName> = absent.collect();
+        let sender = Sender { name: me, until: cx.sendable(), owns_chain, urgent: &urgent };
         self.is_idle = true;
         if self.is_on_shared_log {
             self.pass_known(cx);
@@ -476,7 +516,7 @@ impl Peer {
         let mut send = |frame: &Frame| {
             cx.out.push(Effect::Send(name, Message::encode_frame(&frame.bytes)));
         };
-        let Ok(size) = self.progress.next(cx.wal, (me, sendable), cx.now.steady, room, &mut send) else {
+        let Ok(size) = self.progress.next(cx.wal, sender, cx.now.steady, room, &mut send) else {
             if self.has_snapshot() && !cx.replica.is_loading() {
                 let reason = format!("the log of {me} cannot be read, and {name} lacks a part of it");
                 self.begin_snapshot(name, &reason, cx);

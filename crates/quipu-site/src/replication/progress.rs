@@ -6,13 +6,14 @@
 //! - **A site's own frames go out at once**, to every peer.
 //! - **Frames of others are passed on only if the peer still lacks them after a while.** Normally their
 //!   authors deliver them. If a link is cut, they arrive through a third site.
+//!   An elected home waits for these frames, so [`Sender`] has exceptions.
 //!
 //! A frame can therefore arrive before one that its author had seen. The receiver keeps it until the missing
 //! one arrives. Peers report regularly what they have, and which heartbeat they last received. Frames that a
 //! peer lacks despite a later heartbeat were lost, and are sent again. Duplicates are ignored.
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
-use quipu_store::Frame;
+use quipu_store::{ELECTED, Frame};
 
 use crate::wal::{Entry, Wal};
 
@@ -30,6 +31,24 @@ const WINDOW: usize = 4 << 20;
 
 /// Maximum number of frames that one call reads, so that the caller can do other work.
 const STEPS: usize = 1000;
+
+/// The site that sends frames to a peer.
+#[derive(Clone, Copy)]
+pub(crate) struct Sender<'a> {
+    pub(crate) name: NodeName,
+    /// The position up to which others may have the site's own frames.
+    pub(crate) until: u64,
+    /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
+    pub(crate) owns_chain: bool,
+    /// The authors whose frames are passed on at once, because the peer has no link to them.
+    pub(crate) urgent: &'a [NodeName],
+}
+
+impl Sender<'_> {
+    fn owns(&self, author: NodeName) -> bool {
+        author == self.name || self.owns_chain && author.as_str() == ELECTED
+    }
+}
 
 /// The frames that one peer has, and those that were sent to it.
 #[derive(Clone, Debug, Default)]
@@ -120,15 +139,15 @@ impl FrameProgress {
         self.is_reading
     }
 
-    /// Passes the frames to `send` that are to be sent now: at most `limit` bytes and one frame more. `me`
-    /// names this site, whose own frames may be sent up to the position `until`. Returns their size.
+    /// Passes the frames to `send` that are to be sent now: at most `limit` bytes and one frame more. Returns
+    /// their size.
     ///
     /// # Errors
     /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
     pub(crate) fn next(
         &mut self,
         wal: &mut dyn Wal,
-        me: (NodeName, u64),
+        me: Sender<'_>,
         now: u64,
         limit: usize,
         send: &mut impl FnMut(&Frame),
@@ -183,7 +202,7 @@ impl FrameProgress {
     fn next_frame<'a>(
         &mut self,
         wal: &'a mut dyn Wal,
-        (me, until): (NodeName, u64),
+        me: Sender<'_>,
         now: u64,
         steps: &mut usize,
     ) -> Result<Option<&'a Frame>, Forgotten> {
@@ -191,8 +210,9 @@ impl FrameProgress {
             *steps -= 1;
             let at = self.others;
             let Entry { frame, since, next } = wal.read(at).ok_or(Forgotten)?;
-            let is_wanted = frame.incarnation.node != me && self.lacks(&(frame.incarnation, frame.last));
-            if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER {
+            let author = frame.incarnation.node;
+            let is_wanted = author != me.name && self.lacks(&(frame.incarnation, frame.last));
+            if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER && !me.urgent.contains(&author) {
                 break;
             }
             self.others = next;
@@ -200,12 +220,12 @@ impl FrameProgress {
                 return Ok(wal.read(at).map(|entry| entry.frame));
             }
         }
-        while self.own < until && *steps > 0 {
+        while self.own < me.until && *steps > 0 {
             *steps -= 1;
             let at = self.own;
             let Entry { frame, next, .. } = wal.read(at).ok_or(Forgotten)?;
             self.own = next;
-            if frame.incarnation.node == me && self.lacks(&(frame.incarnation, frame.last)) {
+            if me.owns(frame.incarnation.node) && self.lacks(&(frame.incarnation, frame.last)) {
                 return Ok(wal.read(at).map(|entry| entry.frame));
             }
         }
@@ -287,7 +307,7 @@ mod tests {
 
         fn send(&mut self, now: u64) -> usize {
             let mut sent = 0;
-            let own = ("paris".into(), self.wal.end());
+            let own = Sender { name: "paris".into(), until: self.wal.end(), owns_chain: false, urgent: &[] };
             self.peer.next(&mut self.wal, own, now, usize::MAX, &mut |_| sent += 1).unwrap();
             sent
         }

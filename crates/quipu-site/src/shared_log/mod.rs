@@ -35,7 +35,7 @@ use serde_bytes::Bytes;
 
 use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, StoredMessage};
 use crate::replica::{Cx, members, version_up_to};
-use crate::replication::{FrameProgress, Peers};
+use crate::replication::{FrameProgress, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use keepalive::Keepalives;
@@ -62,6 +62,8 @@ const SYNCED_AFTER: u64 = 300_000;
 /// The shared log as a site sees it.
 #[derive(Default)]
 pub(crate) struct SharedLog {
+    /// True while the site leads the elected home. It then appends committed entries like its own frames.
+    pub(crate) owns_chain: bool,
     stage: Stage,
     /// The time at which the next session begins.
     next_session: u64,
@@ -347,7 +349,7 @@ impl SharedLog {
             return;
         }
         cx.commit();
-        let own = (cx.name(), cx.sendable());
+        let own = Sender { name: cx.name(), until: cx.sendable(), owns_chain: self.owns_chain, urgent: &[] };
         let mut frames = Vec::new();
         let mut last = VersionVector::default();
         let mut add = |frame: &Frame| {

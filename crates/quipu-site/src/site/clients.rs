@@ -5,9 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, EventFilter, Mode, Output};
+use quipu_store::{CommandSpec, Database, ELECTED, EventFilter, Mode, Output};
 
 use super::Site;
+use crate::election::ElectionStatus;
 use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
@@ -15,7 +16,7 @@ use crate::home::requests::Withdrawal;
 use crate::home::routing::{self, CommandCall, Place};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
-use crate::replica::{Cx, Refusal};
+use crate::replica::{Cx, Refusal, members};
 use crate::replication::Audience;
 use crate::wal::Wal;
 
@@ -133,24 +134,24 @@ impl Site {
 
     /// Returns the site to which an open request goes. The world should offer room to its link at once.
     pub fn asked_site(&self, number: u64) -> Option<NodeName> {
-        self.homes.requests.home_of(number)
+        self.homes.requests.home_of(number).and_then(|home| self.next_hop(home))
     }
 
     /// Takes a site for whose clients there are new results. The world should offer room to its link at once.
     pub fn take_answered_site(&mut self) -> Option<NodeName> {
-        self.homes.take_answered()
+        self.homes.take_answered().or_else(|| self.election.take_woken())
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
     /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let Self { store, replica, peers, homes, .. } = self;
-        homes.wait(task, TaskScope { store, replica, peers, out: &mut Vec::new() }, now)
+        homes.wait(task, TaskScope { store, source: None, replica, peers, out: &mut Vec::new() }, now)
     }
 
     /// Serves the blocked clients for whom there are elements now.
     pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        let cx = &mut Cx { store: &mut self.store, source: None, replica: &mut self.replica, wal, now, out };
         self.homes.serve_blocked(&self.peers, cx);
     }
 
@@ -177,7 +178,7 @@ impl Site {
 
     /// Returns the number of clients of all sites that wait here for elements.
     pub fn waiting_clients(&self) -> usize {
-        self.homes.blocked.len()
+        self.homes.blocked.len() + self.election.leader_homes().map_or(0, |homes| homes.blocked.len())
     }
 
     /// Returns true if buyers of a stock wait for other sites.
@@ -253,12 +254,17 @@ impl Site {
     /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result
     /// yet: true if its home is linked. A home may have taken elements for these requests.
     pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
-        self.homes.requests.undrained().map(|home| home == self.name() || self.peers.is_linked(home))
+        let is_linked = |site| site == self.name() || self.peers.is_linked(site);
+        self.homes.requests.undrained().map(move |home| match home.as_str() {
+            ELECTED => self.is_reachable(ELECTED),
+            _ => is_linked(home),
+        })
     }
 
     /// Executes no further requests of other sites. Their results could not leave this site before it stops.
     pub const fn close_to_requests(&mut self) {
         self.homes.close();
+        self.election.close();
     }
 
     /// Returns the encoded requests that were sent and have no result, for the next start, if there are any.
@@ -269,5 +275,48 @@ impl Site {
     /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if damaged.
     pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         self.homes.orphans.adopt(bytes, wal.end())
+    }
+
+    /// Returns the site over whose link requests for a home travel.
+    fn next_hop(&self, home: NodeName) -> Option<NodeName> {
+        if home.as_str() == ELECTED { self.election.next_hop() } else { Some(home) }
+    }
+
+    /// Returns the state of the elected home, if some keys have one.
+    pub fn election(&self) -> Option<ElectionStatus> {
+        self.election.status(&self.store)
+    }
+
+    /// Returns the elected home's latest term, and true if this site is its leader.
+    pub fn leadership(&self) -> Option<(u64, bool)> {
+        self.election.leadership()
+    }
+
+    /// Lets another voter lead, if this site does. Returns that voter.
+    pub fn transfer_leadership(
+        &mut self,
+        wal: &mut impl Wal,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) -> Option<NodeName> {
+        let now = self.read_clock(now);
+        let cx = &mut Cx { store: &mut self.store, source: None, replica: &mut self.replica, wal, now, out };
+        self.election.hand_over(cx)
+    }
+
+    /// Notes whether the WAL cannot be written, or its fsync hangs. The site neither leads nor stands meanwhile.
+    pub const fn note_unwritable(&mut self, is_unwritable: bool) {
+        self.election.note_unwritable(is_unwritable);
+    }
+
+    /// Returns true if this site only votes. It counts as [loading](Site::is_loading) for ever.
+    pub const fn is_witness(&self) -> bool {
+        self.replica.is_witness()
+    }
+
+    /// Returns the witnesses of the cluster, each with true if it is linked to this site.
+    pub fn witnesses(&self) -> Vec<(NodeName, bool)> {
+        let witnesses = members::witnesses(&self.store).into_iter();
+        witnesses.map(|name| (name, self.election.links.get(name).is_some())).collect()
     }
 }

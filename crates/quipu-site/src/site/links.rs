@@ -6,7 +6,7 @@ use quipu_store::{OLDEST, Store};
 use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, TopicKind, Trust};
+use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust};
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -23,6 +23,7 @@ impl Site {
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
             founding: if self.is_unattached() { self.founding.offer() } else { 0 },
+            role: self.replica.settings().role,
         }
     }
 
@@ -41,10 +42,23 @@ impl Site {
     /// # Errors
     /// The reason for which the sites cannot be linked.
     pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
+        let name = NodeName::new(&theirs.site);
         let is_joining = self.cluster() == 0;
-        let is_new = self.peers.link(theirs, &mut self.store, &self.replica)?;
+        let has_witness = theirs.role == Role::Witness || self.is_witness();
+        let is_new = if has_witness {
+            self.election.links.link(theirs, &mut self.store, &self.replica)?
+        } else if self.election.links.get(name).is_some() {
+            return Err(Reason::for_both(format!(
+                "a witness has the name {name}: give each site its own with --site"
+            )));
+        } else {
+            self.peers.link(theirs, &mut self.store, &self.replica)?
+        };
         if is_new {
-            self.snapshots.rejoin.link(NodeName::new(&theirs.site), is_joining);
+            self.election.link(name);
+        }
+        if is_new && !has_witness {
+            self.snapshots.rejoin.link(name, is_joining);
         }
         Ok(is_new)
     }
@@ -57,6 +71,7 @@ impl Site {
     /// Notes that a site counts as alive now, although a script at either end holds up its heartbeats.
     pub fn note_alive(&mut self, name: NodeName) {
         self.peers.update(name, |peer| peer.note_alive(self.store.now()));
+        self.election.note_alive(name);
     }
 
     /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.
@@ -118,8 +133,12 @@ impl Site {
 
     /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
     pub(super) fn send(&mut self, name: NodeName, room: usize, io: &mut Io<'_>) -> Result<(), Reason> {
+        if self.election.links.get(name).is_some() {
+            self.election.send_entries(name, room, &mut io.cx(&mut self.store, &mut self.replica));
+            return Ok(());
+        }
         let takes_readings = self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
-        let Self { store, replica, peers, snapshots, homes, .. } = self;
+        let Self { store, replica, peers, snapshots, homes, election, .. } = self;
         let cx = &mut io.cx(store, replica);
         if takes_readings && let Some(reading) = cx.replica.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
@@ -140,10 +159,15 @@ impl Site {
         peer.send_heartbeat(name, &version, cx);
         self.syncs.send(name, peer, cx);
         snapshots.rejoin.send(name, snapshots.is_receiving(), peers, cx);
-        if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, cx)) {
+        let owns_chain = election.feeds(Some(name));
+        if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, owns_chain, cx)) {
+            if peers.get(name).is_some_and(|peer| !peer.backlog().has_data) {
+                election.send_entries(name, room, cx);
+            }
             if may_request {
                 peers.send_read_keys(name, cx);
                 homes.send_requests(name, peers, cx);
+                election.send_requests(name, homes, peers, cx);
             }
             homes.judge_buyers(peers, cx);
             homes.escrow.send(name, cx);
@@ -153,9 +177,15 @@ impl Site {
 
     pub(super) fn receive(&mut self, name: NodeName, message: &[u8], io: &mut Io<'_>) -> Result<(), Reason> {
         let decode = |version: &[u8]| wire::decode(version).map_err(Reason::damaged);
-        let Self { store, replica, peers, snapshots, homes, .. } = self;
+        let Self { store, replica, peers, snapshots, homes, election, .. } = self;
         let cx = &mut io.cx(store, replica);
         match Message::decode(message).ok_or(()).map_err(Reason::damaged)? {
+            Message::Raft { chain, message } | Message::Entries { chain, message } => {
+                election.receive(name, chain, message, peers, cx);
+            }
+            _ if election.links.get(name).is_some() => {}
+            Message::ForLeader(envelope) => election.receive_envelope(name, envelope, peers, cx)?,
+            Message::SessionLost { site, session } => election.receive_lost(site, session, cx),
             Message::Heartbeat { incarnation, version, time, sent, arrived } => {
                 let heartbeat = Heartbeat { incarnation, version: decode(version)?, time, sent, arrived };
                 self.receive_heartbeat(name, heartbeat, io);
@@ -228,6 +258,7 @@ impl Site {
             self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
         }
         self.homes.note_heartbeat(name, io.now);
+        self.election.leader_homes_mut().into_iter().for_each(|homes| homes.note_heartbeat(name, io.now));
         self.homes.readiness.note_heartbeat(name, &heartbeat, &self.store);
         self.peers.receive_heartbeat(name, heartbeat, &mut io.cx(&mut self.store, &mut self.replica));
     }

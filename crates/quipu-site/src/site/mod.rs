@@ -3,8 +3,8 @@
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
 //! links send and receive, and `clients.rs` what the host calls for its clients.
 //!
-//! Imports: `clock`, `founding`, `home`, `maintenance`, `protocol`, `replica`, `replication`, `settings`,
-//! `shared_log`, `snapshot`, `wal`.
+//! Imports: `clock`, `consensus`, `election`, `founding`, `home`, `maintenance`, `protocol`, `replica`,
+//! `replication`, `settings`, `shared_log`, `snapshot`, `wal`.
 
 mod clients;
 mod links;
@@ -12,9 +12,11 @@ mod links;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, VersionVector};
-use quipu_store::Store;
+use quipu_store::{ChainReport, Frame, FrameError, Store};
 
 use crate::clock::{ClockState, Due};
+use crate::consensus::RaftLog;
+use crate::election::{self, Election};
 use crate::founding::Founding;
 use crate::home::Homes;
 use crate::home::readiness::Sources;
@@ -41,6 +43,7 @@ pub struct Site {
     pub(crate) snapshots: Snapshots,
     pub(crate) shared_log: Option<SharedLog>,
     pub(crate) homes: Homes,
+    pub(crate) election: Election,
     founding: Founding,
     membership: Membership,
     missing_values: ValueRequests,
@@ -54,11 +57,28 @@ pub struct Opened {
     pub waiting: CausalBuffer,
     /// The position up to which the newest snapshot covers the WAL.
     pub last_snapshot: u64,
+    /// The vote and the open entries of an elected home.
+    pub log: RaftLog,
+}
+
+impl Opened {
+    /// Applies the next record of the WAL.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are no valid record.
+    pub fn replay(&mut self, bytes: &[u8]) -> Result<(), FrameError> {
+        let Some(record) = Frame::local_record(bytes) else {
+            return self.waiting.replay(&mut self.store, bytes.into());
+        };
+        let applied = self.log.chain().and_then(|chain| ChainReport::latest(&self.store, chain));
+        let applied = applied.map(|(_, position)| position).unwrap_or_default();
+        self.log.replay(record, applied).map_err(|_| FrameError::Malformed { at: bytes.len() - record.len() })
+    }
 }
 
 impl From<Store> for Opened {
     fn from(store: Store) -> Self {
-        Self { store, waiting: CausalBuffer::default(), last_snapshot: 0 }
+        Self { store, waiting: CausalBuffer::default(), last_snapshot: 0, log: RaftLog::default() }
     }
 }
 
@@ -71,7 +91,7 @@ struct Io<'a> {
 
 impl Io<'_> {
     fn cx<'a>(&'a mut self, store: &'a mut Store, replica: &'a mut Replica) -> Cx<'a> {
-        Cx { store, replica, wal: self.wal, now: self.now, out: self.out }
+        Cx { store, source: None, replica, wal: self.wal, now: self.now, out: self.out }
     }
 }
 
@@ -80,7 +100,7 @@ impl Site {
     /// before the first client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author
     /// lacked what the snapshot has.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
-        let Opened { mut store, waiting, last_snapshot } = directory;
+        let Opened { mut store, waiting, last_snapshot, log } = directory;
         let version = store.version();
         let founding = Founding::new(&settings, version == VersionVector::default() && waiting.is_empty());
         let replica = Replica::new(&mut store, waiting, settings, seed);
@@ -89,6 +109,7 @@ impl Site {
             peers: Peers::new(version),
             snapshots: Snapshots::new(last_snapshot),
             shared_log: replica.uses_shared_log().then(SharedLog::default),
+            election: Election::new(log),
             founding,
             membership: Membership::default(),
             syncs: Syncs::default(),
@@ -108,13 +129,20 @@ impl Site {
         let io = &mut Io { wal, now: self.read_clock(now), out };
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         match input {
+            Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
+            Input::Poll => self.poll(io),
             Input::SnapshotRoom => self.snapshots.save_chunk(&mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.note_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
-            Input::Unlinked(name) => self.unlink(name),
+            Input::Unlinked(name) => {
+                self.election.unlink(name, cx);
+                self.unlink(name);
+                self.poll(io);
+            }
             Input::SharedLog(reply) => {
                 if let Some(shared_log) = &mut self.shared_log {
+                    shared_log.owns_chain = self.election.feeds(None);
                     shared_log.receive(reply, &mut self.snapshots, &mut self.peers, cx);
                 }
                 self.serve_requests(io);
@@ -129,6 +157,14 @@ impl Site {
                 io.out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
             }
         }
+        self.election.checkpoint(self.snapshots.begun(), &mut io.cx(&mut self.store, &mut self.replica));
+        self.request_sync(io.wal);
+    }
+
+    /// Returns true if the world should step [`Input::Poll`] after a commit: the leader has work.
+    #[inline]
+    pub fn needs_poll(&self) -> bool {
+        self.election.needs_poll(&self.homes, &self.store)
     }
 
     /// Removes some expired values that no member can prolong any more. Returns true if there may be more.
@@ -162,8 +198,11 @@ impl Site {
         if name == self.name() {
             return Err("a site cannot forget itself: ask another one");
         }
-        if self.peers.is_linked(name) {
+        if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
             return Err("this site is linked: stop it first");
+        }
+        if members::set_witness(&mut self.store, name, false) {
+            return Ok(true);
         }
         let is_member = self.members().contains_key(name.as_str());
         if is_member {
@@ -234,12 +273,28 @@ impl Site {
         let others = members::others(cx.store);
         self.tick_clock(&others);
         self.maintain(&others, io);
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        election::start::tick(&self.election.links, &self.homes, &self.peers, cx);
+        self.election.tick(&self.peers, cx);
         self.serve_requests(io);
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         if let Some(shared_log) = &mut self.shared_log {
             shared_log.tick(&self.peers, cx);
         }
         self.homes.tick(&self.peers, cx);
+    }
+
+    /// Does the periodic work of a witness. Its store has only the addresses of the sites.
+    fn tick_witness(&mut self, io: &mut Io<'_>) {
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        cx.store.set_time(cx.now.wall);
+        cx.store.write_format(cx.replica.settings().format);
+        cx.commit();
+        self.snapshots.save_if_due(&mut self.peers, cx);
+        cx.out.push(Effect::DropWalBefore(self.snapshots.newest()));
+        self.membership.dial(&self.peers, &self.election.links, cx);
+        self.election.tick(&self.peers, cx);
+        self.poll(io);
     }
 
     /// Returns true if the site has neither a cluster nor a link through which it could get one.
@@ -258,8 +313,18 @@ impl Site {
     /// Does the periodic work that depends on the other members.
     fn maintain(&mut self, others: &[NodeName], io: &mut Io<'_>) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
-        let Self { store, replica, peers, snapshots, shared_log, homes, membership, missing_values, .. } =
-            self;
+        let Self {
+            store,
+            replica,
+            peers,
+            snapshots,
+            shared_log,
+            homes,
+            membership,
+            missing_values,
+            election,
+            ..
+        } = self;
         let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
         let releasable = shared_log.as_mut().map_or(u64::MAX, |log| log.needed(cx)).min(snapshots.newest());
@@ -281,12 +346,26 @@ impl Site {
         expiry::expire(cx.store, cx.replica, peers, shared_log.as_ref(), cx.now);
         expiry::announce_absence(peers, shared_log.as_ref(), cx);
         missing_values.request(peers, cx);
-        membership.dial(peers, cx);
+        membership.dial(peers, &election.links, cx);
     }
 
     fn serve_requests(&mut self, io: &mut Io<'_>) {
+        self.election.poll(&mut self.homes, &mut self.peers, &mut io.cx(&mut self.store, &mut self.replica));
         self.take_over(io.now);
         self.homes.serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
+    }
+
+    fn poll(&mut self, io: &mut Io<'_>) {
+        if self.election.leadership().is_some() {
+            self.serve_requests(io);
+        }
+    }
+
+    fn request_sync(&mut self, wal: &dyn Wal) {
+        let position = self.election.needs_synced();
+        if position > 0 && position > wal.synced() {
+            self.syncs.request_here(position);
+        }
     }
 
     fn take_over(&mut self, now: Now) {

@@ -157,6 +157,11 @@ impl Snapshots {
         self.newest
     }
 
+    /// Returns the position at which the latest snapshot has begun.
+    pub(crate) const fn begun(&self) -> Option<u64> {
+        self.begun
+    }
+
     pub(crate) const fn is_saving(&self) -> bool {
         self.unfinished.is_some()
     }

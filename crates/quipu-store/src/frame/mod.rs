@@ -111,7 +111,12 @@ impl Frame {
     /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in
     /// its previous frame. Fails if the header is invalid.
     pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
-        Ok(take_header(self.bytes.piece_at(0))?.0.seen)
+        Self::seen_by(&self.bytes)
+    }
+
+    /// Returns [`Frame::seen`] for the [bytes](Frame::bytes) of a frame.
+    pub fn seen_by(bytes: &Rope) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
+        Ok(take_header(bytes.piece_at(0))?.0.seen)
     }
 
     /// Returns the keys that the frame removes as a whole.
@@ -230,6 +235,7 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
     let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
     let affects = |change: &Change<'_>| match change {
         Change::Home { .. } | Change::Mode { .. } | Change::Result { .. } | Change::Event { .. } => false,
+        Change::Series { .. } | Change::Chain(_) => false,
         Change::Flush => true,
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),

@@ -11,6 +11,9 @@ use crate::types::chain::{Chain, ELECTED, Position, Voter};
 /// The number of voters with which a chain begins. Its leader adds further ones.
 const FIRST_VOTERS: usize = 3;
 
+/// The random bits in the id of a chain. The others have the epoch of the homes, which orders the chains.
+const RANDOM_BITS: u32 = 40;
+
 /// Makes the site `store` begin a chain, unless one is active. It must be the home of all keys, so that two
 /// sites cannot begin one at the same time.
 pub(crate) fn begin_chain(store: &mut Store) -> Result {
@@ -33,9 +36,9 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
         )
         .into());
     }
-    let id = ReplicaId::new(NodeName::new(ELECTED), store.rng.u64(..));
-    let epoch = store.homes.epoch() + 1;
-    store.decide(&Change::Chain(Chain { epoch, id, revision: 0, term: 0, voters }));
+    let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
+    let id = ReplicaId::new(NodeName::new(ELECTED), number);
+    store.decide(&Change::Chain(Chain { id, revision: 0, term: 0, voters }));
     Ok(())
 }
 
@@ -78,5 +81,18 @@ impl ChainReport {
             }
         }
         Some(version)
+    }
+
+    /// Returns a chain with the position of its latest entry, even if it has ended. `None` if a later one exists.
+    pub fn latest(store: &Store, id: ReplicaId) -> Option<(&Chain, Position)> {
+        let chain = store.homes.latest_chain().filter(|chain| chain.id == id)?;
+        let index = store.history.find(id).map_or(0, |at| store.history.known(at));
+        Some((chain, Position { term: chain.term, index }))
+    }
+
+    /// Returns true if garbage collection waits for the next entry, as it waits for the heartbeat of a member.
+    pub fn is_awaited(store: &Store) -> bool {
+        let has_expired = store.keys.first_expiry() <= store.now || !store.keys.fields().hiding().is_empty();
+        Self::version(store).is_some_and(|seen| has_expired || !seen.includes(&store.version()))
     }
 }

@@ -89,6 +89,11 @@ impl HomeMap {
         self.has_own
     }
 
+    /// Returns true if a site has made the latest move of a prefix, as its previous home.
+    pub fn has_come_from(&self, prefix: &[u8], site: NodeName) -> bool {
+        self.by_prefix.get(prefix).is_some_and(|home| home.from == site.as_str())
+    }
+
     /// Returns the chain of the elected home, if some keys have that home.
     #[inline]
     pub const fn chain(&self) -> Option<&Chain> {

@@ -9,9 +9,7 @@ pub const ELECTED: &str = "(elected)";
 /// The state of a chain. Each change of it repeats all fields, and the greatest state wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Chain {
-    /// The epoch of the homes in which the chain began. A later chain replaces this one.
-    pub(crate) epoch: u64,
-    /// The incarnation as which every leader writes.
+    /// The incarnation as which every leader writes. A later chain has a greater one, and replaces this one.
     pub id: ReplicaId,
     /// The number of states before this one.
     pub(crate) revision: u64,

@@ -1,0 +1,85 @@
+//! The site as Raft's host: its WAL holds the log, and its links carry the messages.
+
+use std::collections::BTreeSet;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Frame, Rope};
+
+use crate::consensus::{RaftEntry, RaftHost};
+use crate::protocol::{Message, Now, RaftMessage};
+use crate::replica::Cx;
+
+/// The state of the host between steps.
+#[derive(Default)]
+pub(super) struct HostState {
+    /// The position up to which Raft needs the WAL on disk.
+    pub(super) needs_synced: u64,
+    /// The links that should get room at once.
+    pub(super) woken: BTreeSet<NodeName>,
+    /// True while the WAL cannot be written, or its fsync hangs.
+    pub(super) is_unwritable: bool,
+    /// The sites that were linked, and those that were busy but alive, since Raft last ran.
+    pub(super) linked: BTreeSet<NodeName>,
+    pub(super) alive: BTreeSet<NodeName>,
+}
+
+/// The host during one step.
+pub(super) struct Host<'a, 'b> {
+    pub(super) chain: ReplicaId,
+    pub(super) state: &'a mut HostState,
+    pub(super) cx: &'a mut Cx<'b>,
+}
+
+impl RaftHost for Host<'_, '_> {
+    fn now(&self) -> Now {
+        self.cx.now
+    }
+
+    fn random(&mut self, below: u64) -> u64 {
+        self.cx.random(..below.max(1))
+    }
+
+    fn append(&mut self, record: Rope) {
+        append(&record, self.cx);
+    }
+
+    fn sync(&mut self) -> u64 {
+        self.state.needs_synced = self.cx.wal.end();
+        self.state.needs_synced
+    }
+
+    fn synced(&self) -> u64 {
+        self.cx.wal.synced()
+    }
+
+    fn has_past(&self, entry: &RaftEntry) -> bool {
+        let seen = Frame::seen_by(&entry.frame);
+        seen.is_ok_and(|seen| seen.into_iter().all(|change| self.cx.store.knows_change(change)))
+    }
+
+    fn is_loading(&self) -> bool {
+        let replica = &self.cx.replica;
+        self.state.is_unwritable
+            || !replica.is_witness() && (replica.is_loading() || replica.clock().is_unverified())
+    }
+
+    fn send(&mut self, to: NodeName, message: RaftMessage<'_>) {
+        let chain = self.chain;
+        let message = if message.is_entries() {
+            Message::Entries { chain, message }
+        } else {
+            Message::Raft { chain, message }
+        };
+        self.cx.send(to, &message);
+    }
+
+    fn wake(&mut self, to: NodeName) {
+        self.state.woken.insert(to);
+    }
+}
+
+/// Appends a record of Raft's log to the WAL, behind everything that the site has applied or made.
+pub(super) fn append(record: &Rope, cx: &mut Cx<'_>) {
+    cx.commit();
+    cx.wal.append(Frame::local(cx.store.id(), record), cx.now.steady);
+}

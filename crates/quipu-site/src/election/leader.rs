@@ -1,0 +1,219 @@
+//! The work of the leader: it runs requests on a draft, and proposes each frame of the draft as an entry.
+
+use quipu_crdt::{NodeName, wire};
+use quipu_store::{ChainReport, ELECTED, Frame, FrameError, Position, Store, Voter, continue_chain, draft};
+
+use super::host::Host;
+use super::session::{Arrival, Sessions};
+use crate::consensus::{Raft, RaftEntry};
+use crate::home::Homes;
+use crate::protocol::{Effect, Envelope, Message, Reason};
+use crate::replica::{Cx, members};
+use crate::replication::Peers;
+
+/// Minimum time between two entries that only report to garbage collection, in milliseconds.
+const REPORT_INTERVAL: u64 = 1000;
+
+/// The state of the leader in one term.
+pub(super) struct Leader {
+    term: u64,
+    draft: Store,
+    /// The received requests, and the blocked clients of all sites.
+    homes: Homes,
+    sessions: Sessions,
+    /// The effects of the tasks that have run, with the position of their entry.
+    effects: Vec<(Position, Vec<Effect>)>,
+    /// The steady clock at the latest proposal.
+    proposed: u64,
+    /// The site that an operator wants as the leader, after the entry at this position.
+    successor: Option<(NodeName, Position)>,
+}
+
+impl Leader {
+    /// Takes office: applies the inherited entries to a new draft, and proposes the first entry of the term.
+    pub(super) fn new(raft: &mut Raft, host: &mut Host<'_, '_>) -> Result<Self, FrameError> {
+        let inherited = raft.open().map(|entry| Frame::from_bytes(entry.frame.clone()));
+        let inherited = inherited.collect::<Result<Vec<_>, _>>()?;
+        let seed = host.cx.random(..);
+        let mut draft = draft::new(host.cx.store, host.chain, &inherited, seed)?;
+        draft.set_lag(raft.lag());
+        let mut leader = Self {
+            term: raft.term(),
+            draft,
+            homes: Homes::for_draft(),
+            sessions: Sessions::default(),
+            effects: Vec::new(),
+            proposed: 0,
+            successor: None,
+        };
+        leader.propose_empty(None, raft, host);
+        Ok(leader)
+    }
+
+    pub(super) fn resign(self, store: &mut Store) {
+        draft::end(self.draft, store);
+    }
+
+    pub(super) const fn term(&self) -> u64 {
+        self.term
+    }
+
+    pub(super) const fn draft(&self) -> &Store {
+        &self.draft
+    }
+
+    pub(super) const fn homes(&self) -> &Homes {
+        &self.homes
+    }
+
+    pub(super) const fn homes_mut(&mut self) -> &mut Homes {
+        &mut self.homes
+    }
+
+    /// Returns true if [`Self::serve`] has something to do.
+    pub(super) fn has_work(&self, raft: &Raft, store: &Store) -> bool {
+        (self.homes.has_requests() || self.draft.watches.has_ready() || draft::has_news(&self.draft, store))
+            && raft.accepts_proposals()
+    }
+
+    /// Takes an envelope that has arrived from the linked site `via`, or from this one.
+    pub(super) fn receive(
+        &mut self,
+        via: NodeName,
+        envelope: Envelope<'_>,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) -> Result<Arrival, Reason> {
+        let site = NodeName::new(envelope.site);
+        let arrival = self.sessions.receive(via, envelope, cx.now);
+        if arrival == Arrival::First {
+            self.homes.unlink(site, &mut self.draft);
+        }
+        if arrival == Arrival::Stray || envelope.content.is_empty() {
+            return Ok(arrival);
+        }
+        match Message::decode(envelope.content) {
+            Some(Message::Requests { incarnation, version, before, requests })
+                if incarnation.node == site =>
+            {
+                let version = wire::decode(version).map_err(Reason::damaged)?;
+                self.homes.receive(incarnation, before, version, requests, peers, &mut self.draft);
+            }
+            Some(Message::Script { hash, text }) => {
+                self.homes.receive_script(site, hash, text.map(|text| &text[..]))
+            }
+            _ => return Err(Reason::damaged(())),
+        }
+        Ok(arrival)
+    }
+
+    /// Forgets the requests that have come over a link that has ended.
+    pub(super) fn unlink(&mut self, name: NodeName) {
+        while let Some((site, _)) = self.sessions.end_via(name) {
+            self.homes.unlink(site, &mut self.draft);
+        }
+    }
+
+    /// Runs the received requests, serves blocked clients, and proposes the outcome.
+    pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
+        let mut effects = Vec::new();
+        self.enter(host.cx);
+        let Cx { store, replica, wal, now, .. } = host.cx;
+        self.homes.readiness.confirm_moves(&mut self.draft, Some(store), peers, *now);
+        let source = Some(&mut **store);
+        let cx = &mut Cx { store: &mut self.draft, source, replica, wal: *wal, now: *now, out: &mut effects };
+        self.homes.serve(peers, cx);
+        // Results reach the sites with the commit.
+        while self.homes.take_answered().is_some() {}
+        let successor = self.draft.homes.take_successor();
+        self.leave(None, raft, host);
+        if !effects.is_empty() {
+            self.effects.push((raft.position(), effects));
+        }
+        self.successor = successor.map(|site| (site, raft.position())).or(self.successor);
+    }
+
+    /// Releases the effects of the entries up to a committed position, and hands over if an operator has asked.
+    pub(super) fn note_committed(&mut self, committed: Position, raft: &mut Raft, host: &mut Host<'_, '_>) {
+        // The entry of a later leader says nothing about those of this one.
+        let is_committed = |position: Position| position.term == committed.term && position <= committed;
+        let released = self.effects.extract_if(.., |(position, _)| is_committed(*position));
+        host.cx.out.extend(released.flat_map(|(_, effects)| effects));
+        if let Some((site, _)) = self.successor.take_if(|(_, position)| is_committed(*position))
+            && site != host.cx.name()
+        {
+            raft.transfer(Some(site), host);
+        }
+    }
+
+    /// Does the periodic work.
+    pub(super) fn tick(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
+        let now = host.cx.now;
+        while let Some((site, session)) = self.sessions.end_silent(peers, host.cx.store, now) {
+            self.homes.unlink(site, &mut self.draft);
+            host.cx.send(session.via, &Message::SessionLost { site: site.as_str(), session: session.number });
+        }
+        if !raft.accepts_proposals() {
+            return;
+        }
+        self.homes.readiness.reduce_lag(&mut self.draft, now);
+        self.serve(raft, peers, host);
+        raft.set_lag(self.draft.lag());
+        self.enter(host.cx);
+        draft::trim(&mut self.draft, host.cx.store, now.steady);
+        self.end_without_quorum(host.cx);
+        self.leave(None, raft, host);
+        if let Some(voters) = raft.next_voters() {
+            self.propose_empty(Some(voters), raft, host);
+        } else if now.steady >= self.proposed + REPORT_INTERVAL
+            && raft.open().len() == 0
+            && ChainReport::is_awaited(host.cx.store)
+        {
+            self.propose_empty(None, raft, host);
+        }
+    }
+
+    /// Makes this site a fixed home if too few sites are left. Two voters would fail twice as often as one.
+    fn end_without_quorum(&mut self, cx: &Cx<'_>) {
+        let sites = members::names(cx.store).len();
+        if sites < 2 || sites + members::witnesses(cx.store).len() < 3 {
+            for prefix in members::prefixes_of(&self.draft, ELECTED) {
+                self.draft.set_home(&prefix, cx.name().as_str(), false);
+            }
+        }
+    }
+
+    /// Proposes an entry with the term, and with new voters if there are any.
+    fn propose_empty(&mut self, voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
+        self.enter(host.cx);
+        continue_chain(&mut self.draft, self.term, voters.clone());
+        self.leave(voters, raft, host);
+    }
+
+    /// Brings the draft up to date.
+    fn enter(&mut self, cx: &mut Cx<'_>) {
+        draft::enter(&mut self.draft, cx.store);
+        self.draft.set_time(cx.now.wall);
+    }
+
+    /// Proposes the new frames of the draft. The last one has new `voters`, if there are any.
+    fn leave(&mut self, mut voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
+        self.draft.take_frames().for_each(drop);
+        draft::leave(&mut self.draft, host.cx.store);
+        let proposed = raft.position().index;
+        let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();
+        while let Some(frame) = frames.next() {
+            let entry = RaftEntry {
+                position: Position { term: self.term, index: frame.last },
+                previous: raft.position(),
+                time: self.draft.now(),
+                voters: voters.take_if(|_| frames.peek().is_none()),
+                frame: frame.bytes.clone(),
+            };
+            if !raft.propose(entry, host) {
+                return;
+            }
+            self.proposed = host.cx.now.steady;
+        }
+    }
+}

@@ -1,0 +1,406 @@
+//! The elected home: voters choose a leader by Raft's rules, and it decides for all sites.
+//!
+//! - **To every site, the elected home is another site,** named [`ELECTED`]. Even the leader's own clients send
+//!   requests to it, and find their results in its frames. So a new leader knows which requests have run.
+//! - **The leader runs requests on a draft,** and each frame of the draft is an entry of Raft's log.
+//! - **No store applies an entry before it is committed.** From then on it is an ordinary frame, so catching up,
+//!   snapshots and compaction need nothing new. Raft only keeps the open entries.
+//!
+//! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
+//! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
+//!
+//! Imports: `consensus`, `home`, `protocol`, `replica`, `replication`.
+
+mod host;
+mod leader;
+mod routing;
+mod session;
+pub(crate) mod start;
+#[cfg(test)]
+mod tests;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{ChainReport, ELECTED, Position, Store, Voter, draft};
+
+use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
+use crate::home::Homes;
+use crate::protocol::{RaftMessage, Role};
+use crate::replica::{Cx, members};
+use crate::replication::{Peers, VoteLinks};
+use host::{Host, HostState};
+use leader::Leader;
+use routing::Router;
+use session::Route;
+
+/// A site's part in the elected home.
+#[derive(Default)]
+pub(crate) struct Election {
+    pub(crate) links: VoteLinks,
+    /// The log from the WAL, until the site takes part in its chain or in a later one.
+    recovered: RaftLog,
+    /// The latest chain. It is kept while no key has the elected home, because it can become active again.
+    joined: Option<Joined>,
+    is_active: bool,
+    router: Router,
+    host: HostState,
+    /// The position of the snapshot behind which the WAL has a checkpoint of the log.
+    checkpoint: Option<u64>,
+    /// True once the site is about to stop.
+    is_closed: bool,
+}
+
+/// The state of a site in one chain.
+struct Joined {
+    chain: ReplicaId,
+    raft: Raft,
+    leader: Option<Leader>,
+    /// The position of the store's latest entry, as Raft knows it.
+    applied: Position,
+    /// True if this site has begun the chain. It stands as soon as another site knows the chain.
+    is_founder: bool,
+}
+
+/// The elected home, as one site sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ElectionStatus {
+    /// The leader, if this site hears it, or hears of it through a relay.
+    pub leader: Option<NodeName>,
+    /// True if requests reach the leader through another site.
+    pub is_relayed: bool,
+    /// The latest term that this site knows.
+    pub term: u64,
+    /// The latest list of voters, which may not be committed yet.
+    pub voters: Vec<Voter>,
+    /// The number of voters that this site reaches in both directions, itself included.
+    pub connected_voters: usize,
+    /// The number of terms whose leader this site has heard since its start.
+    pub elections: u64,
+    /// The time since this site has last heard a leader directly, in milliseconds.
+    pub silence: u64,
+    /// The position of the latest entry that the store has applied.
+    pub applied: Position,
+    /// The position of the latest entry, committed or not.
+    pub position: Position,
+    /// The number of entries that are not committed yet, and their size in bytes.
+    pub open: (usize, usize),
+    /// The number of keys in the leader's draft, and their size in bytes. Zeros at other sites.
+    pub draft: (usize, usize),
+}
+
+impl Election {
+    pub(crate) fn new(recovered: RaftLog) -> Self {
+        Self { recovered, ..Self::default() }
+    }
+
+    /// Does everything that new frames, messages, requests or a sync have made possible.
+    #[inline]
+    pub(crate) fn poll(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
+        if self.is_active || cx.store.homes.chain().is_some() {
+            self.poll_chain(homes, peers, cx);
+        }
+    }
+
+    /// Returns true if own requests, or changes of keys that clients wait for, give the leader work.
+    #[inline]
+    pub(crate) fn needs_poll(&self, homes: &Homes, store: &Store) -> bool {
+        self.active().is_some_and(|Joined { raft, leader, .. }| {
+            leader.as_ref().is_some_and(|leader| {
+                homes.requests.has_unsent(NodeName::new(ELECTED))
+                    || draft::has_news(leader.draft(), store) && leader.has_work(raft, store)
+            })
+        })
+    }
+
+    /// Sends heartbeats, stands for election, and does the leader's periodic work.
+    pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if cx.replica.is_witness()
+            && self.joined.is_none()
+            && let Some(chain) = self.recovered.chain()
+        {
+            self.join(chain, peers, cx);
+        }
+        self.router.tick(peers, cx);
+        let may_decide = !self.is_closed;
+        self.with_raft(cx, |Joined { raft, leader, .. }, host| {
+            let mut sites = members::names(host.cx.store);
+            sites.extend(members::witnesses(host.cx.store));
+            raft.tick(&sites, host);
+            if let Some(leader) = leader.as_mut().filter(|leader| may_decide && leads(raft, leader)) {
+                leader.tick(raft, peers, host);
+            }
+        });
+    }
+
+    pub(crate) fn receive(
+        &mut self,
+        from: NodeName,
+        chain: ReplicaId,
+        message: RaftMessage<'_>,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        // A witness has no store from which it could learn of a chain.
+        let known = self.joined.as_ref().map(|joined| joined.chain).or_else(|| self.recovered.chain());
+        if cx.replica.is_witness() && known < Some(chain) {
+            self.join(chain, peers, cx);
+        }
+        self.with_raft(cx, |joined, host| {
+            if joined.chain == chain {
+                joined.raft.receive(from, message, host);
+                if std::mem::take(&mut joined.is_founder) && joined.raft.term() == 0 {
+                    joined.raft.campaign(host);
+                }
+            }
+        });
+    }
+
+    /// Sends a voter the entries that it lacks.
+    pub(crate) fn send_entries(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) {
+        self.with_raft(cx, |joined, host| joined.raft.send_entries(to, room, host));
+    }
+
+    /// Returns true if a site, or the shared log for `None`, should get committed entries from this site at once.
+    pub(crate) fn feeds(&self, site: Option<NodeName>) -> bool {
+        self.active().is_some_and(|Joined { raft, .. }| match site {
+            None => raft.is_leader(),
+            Some(site) if raft.is_leader() => raft.has_skipped(site),
+            Some(site) => raft.leader().is_some() && !raft.hears_leader(site),
+        })
+    }
+
+    pub(crate) fn unlink(&mut self, name: NodeName, cx: &mut Cx<'_>) {
+        self.links.unlink(name);
+        self.router.unlink(name);
+        self.host.linked.remove(&name);
+        if let Some(Joined { chain, raft, leader, .. }) = &mut self.joined {
+            raft.unlink(name, &mut Host { chain: *chain, state: &mut self.host, cx });
+            leader.iter_mut().for_each(|leader| leader.unlink(name));
+        }
+    }
+
+    pub(crate) fn link(&mut self, name: NodeName) {
+        self.host.linked.insert(name);
+    }
+
+    pub(crate) fn note_alive(&mut self, name: NodeName) {
+        self.host.alive.insert(name);
+    }
+
+    pub(crate) const fn note_unwritable(&mut self, is_unwritable: bool) {
+        self.host.is_unwritable = is_unwritable;
+    }
+
+    /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records behind that.
+    pub(crate) fn checkpoint(&mut self, snapshot: Option<u64>, cx: &mut Cx<'_>) {
+        if std::mem::replace(&mut self.checkpoint, snapshot) != snapshot {
+            let records = self
+                .joined
+                .as_ref()
+                .map_or_else(|| self.recovered.checkpoint(), |joined| joined.raft.checkpoint());
+            records.iter().for_each(|record| host::append(record, cx));
+        }
+    }
+
+    /// Lets another voter lead, if this site does. Returns that voter.
+    pub(crate) fn hand_over(&mut self, cx: &mut Cx<'_>) -> Option<NodeName> {
+        self.with_raft(cx, |joined, host| joined.raft.transfer(None, host)).flatten()
+    }
+
+    /// Makes the site decide nothing more.
+    pub(crate) const fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// Returns the position up to which the WAL must be synced.
+    pub(crate) const fn needs_synced(&self) -> u64 {
+        self.host.needs_synced
+    }
+
+    /// Takes a site whose link should get room at once.
+    pub(crate) fn take_woken(&mut self) -> Option<NodeName> {
+        self.host.woken.pop_first()
+    }
+
+    /// Returns the site to which requests for the elected home go.
+    pub(crate) fn next_hop(&self) -> Option<NodeName> {
+        self.router.route().map(|route| route.next_hop)
+    }
+
+    /// Returns the leader's state as a home.
+    pub(crate) fn leader_homes(&self) -> Option<&Homes> {
+        self.joined.as_ref()?.leader.as_ref().map(Leader::homes)
+    }
+
+    pub(crate) fn leader_homes_mut(&mut self) -> Option<&mut Homes> {
+        self.joined.as_mut()?.leader.as_mut().map(Leader::homes_mut)
+    }
+
+    /// Returns the latest term, and true if this site is its leader.
+    pub(crate) fn leadership(&self) -> Option<(u64, bool)> {
+        self.active().map(|joined| (joined.raft.term(), joined.raft.is_leader()))
+    }
+
+    pub(crate) fn status(&self, store: &Store) -> Option<ElectionStatus> {
+        let Some(Joined { raft, leader, applied, .. }) = self.active() else {
+            // A read replica knows only the committed entries.
+            let (chain, report) = (store.homes.chain()?, ChainReport::of(store)?);
+            let (term, voters, applied) = (chain.term, chain.voters.clone(), report.position);
+            return Some(ElectionStatus {
+                term,
+                voters,
+                applied,
+                position: applied,
+                ..ElectionStatus::default()
+            });
+        };
+        let RaftStatus { leader: heard, connected_voters, elections, silence, .. } = raft.status();
+        Some(ElectionStatus {
+            leader: heard.or_else(|| raft.relayed_leader()),
+            is_relayed: self.router.route().is_some_and(|route| route.is_relayed),
+            connected_voters,
+            elections,
+            silence,
+            term: raft.term(),
+            voters: raft.voters().to_vec(),
+            applied: *applied,
+            position: raft.position(),
+            open: (raft.open().len(), raft.open_bytes()),
+            draft: leader.as_ref().map_or((0, 0), |leader| draft::memory(leader.draft())),
+        })
+    }
+
+    fn active(&self) -> Option<&Joined> {
+        self.joined.as_ref().filter(|_| self.is_active)
+    }
+
+    fn with_raft<T>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        work: impl FnOnce(&mut Joined, &mut Host<'_, '_>) -> T,
+    ) -> Option<T> {
+        let joined = self.joined.as_mut().filter(|_| self.is_active)?;
+        let mut host = Host { chain: joined.chain, state: &mut self.host, cx };
+        while let Some(name) = host.state.linked.pop_first() {
+            joined.raft.link(name, &mut host);
+        }
+        while let Some(name) = host.state.alive.pop_first() {
+            joined.raft.note_alive(name, &mut host);
+        }
+        Some(work(joined, &mut host))
+    }
+
+    fn poll_chain(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
+        if cx.replica.only_reads() {
+            return;
+        }
+        self.follow_store(peers, cx);
+        if self.with_raft(cx, Joined::advance) == Some(true) {
+            // The clients of these sites may wait for a result in the new entries.
+            let fed: Vec<NodeName> = peers.linked_names().filter(|name| self.feeds(Some(*name))).collect();
+            self.host.woken.extend(fed);
+        }
+        // The latest entry can have ended the chain.
+        self.follow_store(peers, cx);
+        let route = self.active().and_then(Joined::route);
+        peers.note_vacancy(self.is_active && route.is_none(), cx.store);
+        self.router.follow(route, homes, &mut self.host, cx);
+        let Some(Joined { chain, raft, leader: Some(leader), .. }) = &mut self.joined else { return };
+        self.router.deliver_own(homes, leader, peers, cx);
+        if !self.is_closed && leader.has_work(raft, cx.store) {
+            leader.homes_mut().executor.clone_from(&homes.executor);
+            leader.serve(raft, peers, &mut Host { chain: *chain, state: &mut self.host, cx });
+        }
+    }
+
+    /// Joins the chain that the store names, or rests if there is none.
+    fn follow_store(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if cx.replica.is_witness() {
+            return;
+        }
+        match cx.store.homes.chain().map(|chain| chain.id) {
+            Some(chain) if self.joined.as_ref().is_none_or(|joined| joined.chain != chain) => {
+                self.join(chain, peers, cx)
+            }
+            chain => self.is_active = chain.is_some(),
+        }
+        if !self.is_active {
+            self.resign(cx.store);
+        }
+    }
+
+    fn resign(&mut self, store: &mut Store) {
+        if let Some(leader) = self.joined.as_mut().and_then(|joined| joined.leader.take()) {
+            leader.resign(store);
+        }
+    }
+
+    fn join(&mut self, chain: ReplicaId, peers: &Peers, cx: &mut Cx<'_>) {
+        self.resign(cx.store);
+        let settings = cx.replica.settings();
+        let directory = cx.store.directories.own();
+        let me = Voter { name: cx.name(), directory, is_witness: settings.role == Role::Witness };
+        let options = RaftOptions {
+            timeout: settings.failover_after,
+            may_vote: settings.role != Role::NonVoter && directory != 0,
+        };
+        let applied = ChainReport::of(cx.store).map_or_else(Position::default, |report| report.position);
+        let voters = cx.store.homes.chain().map(|chain| chain.voters.clone()).unwrap_or_default();
+        // The site that begins a chain lists itself first.
+        let is_founder = applied == Position::default() && voters.first() == Some(&me);
+        let log = std::mem::take(&mut self.recovered);
+        let host = &mut Host { chain, state: &mut self.host, cx };
+        let raft = Raft::new(chain, me, options, log, applied, voters, host);
+        self.host.linked.extend(peers.linked_names().chain(self.links.iter().map(|(name, _)| name)));
+        self.joined = Some(Joined { chain, raft, leader: None, applied, is_founder });
+        self.is_active = true;
+    }
+}
+
+impl Joined {
+    /// Applies the committed entries, and takes office or resigns. Returns true if the store has new entries.
+    fn advance(&mut self, host: &mut Host<'_, '_>) -> bool {
+        let before = self.applied;
+        self.note_applied(host);
+        self.raft.poll(host);
+        while let Some(entry) = self.raft.next_committed() {
+            // A voter has decoded the frame before accepting it. Other sites would send a valid one.
+            _ = host.cx.learn(entry.frame.clone());
+            if !self.note_applied(host) {
+                break;
+            }
+        }
+        if let Some(leader) = self.leader.take_if(|leader| !leads(&self.raft, leader)) {
+            leader.resign(host.cx.store);
+        }
+        if self.raft.is_leader() && self.leader.is_none() {
+            self.leader = Leader::new(&mut self.raft, host).ok();
+        }
+        self.applied != before
+    }
+
+    /// Tells Raft which entries the store has. Returns false if there is no new one.
+    fn note_applied(&mut self, host: &mut Host<'_, '_>) -> bool {
+        let store = &*host.cx.store;
+        let Some((chain, position)) =
+            ChainReport::latest(store, self.chain).filter(|(_, at)| *at > self.applied)
+        else {
+            return false;
+        };
+        self.applied = position;
+        self.raft.note_applied(position, &chain.voters.clone(), host);
+        if let Some(leader) = &mut self.leader {
+            leader.note_committed(position, &mut self.raft, host);
+        }
+        true
+    }
+
+    fn route(&self) -> Option<Route> {
+        let next_hop = self.raft.route()?;
+        Some(Route { next_hop, is_relayed: self.raft.leader() != Some(next_hop), term: self.raft.term() })
+    }
+}
+
+/// Returns true while the term of a leader lasts.
+fn leads(raft: &Raft, leader: &Leader) -> bool {
+    raft.is_leader() && raft.term() == leader.term()
+}

@@ -1,0 +1,253 @@
+//! Single steps of an elected home. `tests/faults` searches their combinations.
+
+use quipu_store::{Replies, Reply, play};
+
+use crate::testing::{Host, store, task};
+use crate::{Effect, Input, Outcome, Role, Settings, Task};
+
+/// Sites whose messages arrive at once, unless a site is isolated.
+struct Cluster {
+    hosts: Vec<Host>,
+    now: u64,
+    isolated: Vec<usize>,
+    /// Pairs of sites that lose each other's messages.
+    cut: Vec<[usize; 2]>,
+    /// All effects other than messages, with the index of their site.
+    effects: Vec<(usize, Effect)>,
+}
+
+impl Cluster {
+    /// Founds a cluster with an elected home, whose first site leads.
+    fn new(roles: &[Role]) -> Self {
+        let open = |(at, role): (usize, &Role)| {
+            let name = ["paris", "tokyo", "oslo", "lima"][at];
+            let cluster = Settings::new(name).cluster.filter(|_| at == 0);
+            Host::open(
+                store(name, 1),
+                Settings { cluster, role: *role, elects: true, ..Settings::new(name) },
+                at as u64,
+            )
+        };
+        let hosts = roles.iter().enumerate().map(open).collect();
+        let mut cluster =
+            Self { hosts, now: 1_000_000, isolated: Vec::new(), cut: Vec::new(), effects: Vec::new() };
+        for to in 1..roles.len() {
+            for from in 0..to {
+                let [one, other] = cluster.hosts.get_disjoint_mut([from, to]).unwrap();
+                one.connect(other);
+                cluster.run(500);
+            }
+        }
+        assert_eq!(cluster.leaders(), [0]);
+        cluster
+    }
+
+    fn of_three() -> Self {
+        Self::new(&[Role::Voter; 3])
+    }
+
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis / 100 {
+            self.now += 100;
+            for at in 0..self.hosts.len() {
+                self.hosts[at].at(self.now);
+                self.step(at, Input::Tick);
+            }
+            for _ in 0..3 {
+                for (from, to) in (0..self.hosts.len()).flat_map(|from| (0..4).map(move |to| (from, to))) {
+                    if let Some(name) = self.hosts.get(to).filter(|_| from != to).map(|host| host.name()) {
+                        self.step(from, Input::Poll);
+                        self.step(from, Input::Room(name, 1 << 20));
+                    }
+                }
+            }
+        }
+    }
+
+    fn step(&mut self, at: usize, input: Input<'_>) {
+        let mut queue = std::collections::VecDeque::new();
+        queue.extend(self.hosts[at].step_and_save(input).into_iter().map(|effect| (at, effect)));
+        while let Some((from, effect)) = queue.pop_front() {
+            let Effect::Send(name, message) = effect else {
+                self.effects.push((from, effect));
+                continue;
+            };
+            let to = self.hosts.iter().position(|host| host.name() == name).unwrap();
+            let is_cut = self.cut.contains(&[from, to]) || self.cut.contains(&[to, from]);
+            if !is_cut && !self.isolated.contains(&from) && !self.isolated.contains(&to) {
+                let input = Input::Received(self.hosts[from].name(), &message);
+                queue.extend(self.hosts[to].step_and_save(input).into_iter().map(|effect| (to, effect)));
+            }
+        }
+    }
+
+    fn leaders(&self) -> Vec<usize> {
+        let leads = |at: &usize| self.hosts[*at].leadership().is_some_and(|(_, is_leader)| is_leader);
+        (0..self.hosts.len()).filter(leads).collect()
+    }
+
+    fn ask(&mut self, at: usize, task: Task) -> (usize, u64) {
+        let now = self.hosts[at].now;
+        (at, self.hosts[at].site.ask(task, now).unwrap())
+    }
+
+    fn outcome(&self, request: (usize, u64)) -> Option<&Outcome> {
+        self.effects.iter().find_map(|(at, effect)| match effect {
+            Effect::Answer(number, outcome) if (*at, *number) == request => Some(outcome),
+            _ => None,
+        })
+    }
+
+    fn reply(&self, request: (usize, u64)) -> Option<Reply> {
+        let Outcome::Reply(recorded) = self.outcome(request)? else { panic!("{:?}", self.outcome(request)) };
+        let mut replies = Replies::default();
+        play(recorded, &mut replies);
+        replies.take().pop()
+    }
+
+    fn decide(&mut self, at: usize, line: &str) -> Option<Reply> {
+        let request = self.ask(at, task(line));
+        self.run(200);
+        self.reply(request)
+    }
+}
+
+fn bulk(text: &str) -> Reply {
+    Reply::Bulk(text.into())
+}
+
+#[test]
+fn every_site_gets_its_own_job() {
+    let mut cluster = Cluster::new(&[Role::Voter, Role::Voter, Role::Voter, Role::NonVoter]);
+    cluster.hosts[2].call("RPUSH jobs a b c d");
+    cluster.run(100);
+    assert_eq!(
+        [0, 1, 2, 3].map(|at| cluster.decide(at, "LPOP jobs")),
+        ["a", "b", "c", "d"].map(|job| Some(bulk(job)))
+    );
+    assert_eq!(cluster.hosts[3].election().unwrap().voters.len(), 3);
+}
+
+#[test]
+fn the_proposal_of_a_deposed_leader_has_no_effect_and_its_request_runs_once() {
+    let mut cluster = Cluster::of_three();
+    cluster.hosts[0].call("RPUSH jobs a b c");
+    cluster.run(100);
+    cluster.isolated.push(0);
+    let requests = [0, 1].map(|at| cluster.ask(at, task("LPOP jobs")));
+    cluster.run(2500);
+    assert_eq!(requests.map(|request| cluster.reply(request)), [None, Some(bulk("a"))]);
+    assert_eq!(cluster.hosts[0].call("LLEN jobs"), Reply::Integer(3));
+    cluster.isolated.clear();
+    cluster.run(2000);
+    assert_eq!(cluster.reply(requests[0]), Some(bulk("b")));
+    assert!(cluster.hosts.iter_mut().all(|host| host.call("LLEN jobs") == Reply::Integer(1)));
+}
+
+#[test]
+fn a_message_is_published_only_after_the_commit() {
+    let mut cluster = Cluster::of_three();
+    let count = |cluster: &Cluster| {
+        cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::Publish { .. })).count()
+    };
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(0));
+    cluster.ask(1, task("PUBLISH news hello"));
+    cluster.run(200);
+    assert_eq!(count(&cluster), 0);
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = None);
+    cluster.run(200);
+    assert_eq!(count(&cluster), 1);
+}
+
+#[test]
+fn a_watch_notices_an_open_proposal_whose_change_was_undone() {
+    let mut cluster = Cluster::of_three();
+    cluster.decide(0, "SETNX k 1");
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(0));
+    for line in ["GETSET k 2", "GETSET k 1"] {
+        cluster.decide(0, line);
+    }
+    let watched = Some(vec![(b"k".to_vec().into(), cluster.hosts[1].watch_digest(b"k"))]);
+    let request = cluster.ask(1, Task { watched, ..task("SET k 3") });
+    cluster.run(100);
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = None);
+    cluster.run(200);
+    assert_eq!(cluster.reply(request), Some(Reply::Null));
+}
+
+#[test]
+fn a_blocked_client_follows_the_leader() {
+    let mut cluster = Cluster::of_three();
+    let now = cluster.hosts[2].now;
+    let request = (2, cluster.hosts[2].wait(task("BLPOP jobs 0"), now).unwrap_err());
+    assert_eq!(cluster.decide(2, "QUIPU.HOME * AUTO tokyo"), Some(Reply::Status("OK".into())));
+    assert_eq!((cluster.leaders(), cluster.hosts[1].waiting_clients()), (vec![1], 1));
+    cluster.hosts[1].call("RPUSH jobs a");
+    assert!(cluster.hosts[1].needs_poll());
+    cluster.run(100);
+    assert_eq!(cluster.reply(request), Some(Reply::Array(vec![bulk("jobs"), bulk("a")])));
+}
+
+#[test]
+fn a_site_that_does_not_hear_the_leader_asks_through_a_relay() {
+    let mut cluster = Cluster::of_three();
+    cluster.cut.push([0, 2]);
+    let request = cluster.ask(2, task("SETNX lock oslo"));
+    cluster.run(2000);
+    assert_eq!((cluster.reply(request), cluster.leaders()), (Some(Reply::Integer(1)), vec![0]));
+    let status = cluster.hosts[2].election().unwrap();
+    assert_eq!((status.leader, status.is_relayed), (Some("paris".into()), true));
+}
+
+#[test]
+fn clients_wait_five_seconds_for_a_leader_and_are_then_refused_at_once() {
+    let mut cluster = Cluster::of_three();
+    cluster.isolated.push(2);
+    cluster.run(1500);
+    let request = cluster.ask(2, task("SETNX lock oslo"));
+    cluster.run(4000);
+    assert_eq!(cluster.outcome(request), None);
+    cluster.run(1000);
+    assert!(matches!(cluster.outcome(request), Some(Outcome::Refused(_))));
+    let now = cluster.hosts[2].now;
+    assert!(cluster.hosts[2].site.ask(task("SETNX lock oslo"), now).is_err());
+}
+
+#[test]
+fn two_sites_fail_over_with_a_witness_that_has_no_content() {
+    let mut cluster = Cluster::new(&[Role::Voter, Role::Voter, Role::Witness]);
+    assert_eq!(cluster.decide(0, "SETNX lock paris"), Some(Reply::Integer(1)));
+    cluster.isolated.push(0);
+    let request = cluster.ask(1, task("SETNX lock tokyo"));
+    cluster.run(2500);
+    assert_eq!(cluster.reply(request), Some(Reply::Integer(0)));
+    assert!(!cluster.hosts[2].store.has(b"lock") && !cluster.hosts[1].members().contains_key("oslo"));
+}
+
+#[test]
+fn the_home_becomes_fixed_on_request_and_when_two_sites_are_left() {
+    let mut cluster = Cluster::of_three();
+    cluster.decide(2, "QUIPU.HOME * tokyo");
+    cluster.run(500);
+    assert!(cluster.hosts.iter().all(|host| host.election().is_none()));
+    assert_eq!(cluster.hosts[1].call("QUIPU.HOME * AUTO"), Reply::Status("OK".into()));
+    cluster.run(500);
+    assert_eq!(cluster.leaders(), [1]);
+    cluster.isolated.push(2);
+    (0..2).for_each(|at| cluster.step(at, Input::Unlinked("oslo".into())));
+    assert_eq!(cluster.hosts[0].forget("oslo"), Ok(true));
+    cluster.run(1000);
+    assert_eq!(cluster.hosts[0].store.homes.home_of(b"").unwrap().1.site, "tokyo");
+}
+
+#[test]
+fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
+    let mut cluster = Cluster::of_three();
+    cluster.decide(1, "SET lock tokyo NX PX 500");
+    cluster.run(15_000);
+    let frames =
+        |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.memory.frames.len()).sum::<usize>();
+    let before = frames(&cluster);
+    cluster.run(15_000);
+    assert_eq!((frames(&cluster), cluster.hosts[0].store.keys.expiring()), (before, 0));
+}

@@ -1,0 +1,73 @@
+//! Links with a witness at one end. They carry only Raft's messages, and neither frames nor snapshots.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use quipu_store::{ELECTIONS, Store};
+
+use crate::protocol::{Hello, Reason, Role};
+use crate::replica::{Replica, members};
+
+/// The linked witnesses, or at a witness the linked sites, with their hellos.
+#[derive(Default)]
+pub(crate) struct VoteLinks(BTreeMap<NodeName, Hello>);
+
+impl VoteLinks {
+    /// Begins a link, unless there is one. Returns true if it is new.
+    pub(crate) fn link(
+        &mut self,
+        theirs: &Hello,
+        store: &mut Store,
+        replica: &Replica,
+    ) -> Result<bool, Reason> {
+        let refused = |text: &str| Err(Reason::for_both(text));
+        let name = NodeName::new(&theirs.site);
+        let ours = members::cluster(store);
+        if theirs.incarnation == store.id() {
+            return refused("this address leads back to the same site");
+        }
+        let is_member = !replica.is_witness() && members::names(store).contains(&name);
+        let is_taken = self.get(name).is_some_and(|known| known.directory != theirs.directory);
+        if name == store.id().node || is_member || is_taken {
+            return refused(&format!("two sites have the name {name}: give each its own with --site"));
+        }
+        if theirs.formats.1.min(replica.settings().format) < ELECTIONS {
+            return refused(&format!(
+                "{name} runs an older Quipu, which has no witnesses: install the newer one"
+            ));
+        }
+        if replica.is_witness() && theirs.role == Role::Witness {
+            return refused("both sites are witnesses: a witness links only to sites with content");
+        }
+        if if replica.is_witness() { theirs.cluster } else { ours } == 0 {
+            return refused("a witness links to a site only after that has joined a cluster");
+        }
+        if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
+            return refused("the witness belongs to another cluster: start it with an empty data directory");
+        }
+        if self.0.contains_key(&name) {
+            return Ok(false);
+        }
+        if replica.is_witness() {
+            members::note_site_of_witness(store, theirs);
+        }
+        self.0.insert(name, theirs.clone());
+        Ok(true)
+    }
+
+    pub(crate) fn unlink(&mut self, name: NodeName) {
+        self.0.remove(&name);
+    }
+
+    pub(crate) fn get(&self, name: NodeName) -> Option<&Hello> {
+        self.0.get(&name)
+    }
+
+    pub(crate) fn has_address(&self, address: &str) -> bool {
+        self.0.values().any(|hello| hello.address == address)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeName, &Hello)> {
+        self.0.iter().map(|(name, hello)| (*name, hello))
+    }
+}
