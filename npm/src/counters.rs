@@ -1,8 +1,8 @@
-//! Counters.
+//! Counters without a causal context.
 
 use js_sys::Date;
 use quipu_crdt::wire::{self, Kind};
-use quipu_crdt::{AddError, Causal, ReplicaId, WindowedCounter};
+use quipu_crdt::{AddError, ReplicaId, WindowedCounter};
 use wasm_bindgen::prelude::*;
 
 use crate::failure::{Failure, signed, unsigned};
@@ -44,32 +44,6 @@ impl PnCounter {
     }
 
     /// The sum of all known changes. It is exact up to 2^53.
-    #[wasm_bindgen(getter)]
-    pub fn value(&self) -> f64 {
-        self.0.value() as f64
-    }
-}
-
-/// A count that can be reset. A reset removes the changes that this replica had seen; concurrent ones stay.
-#[wasm_bindgen]
-pub struct ResettableCounter(Replica<Causal<quipu_crdt::ResettableCounter>>);
-
-causal!(ResettableCounter);
-
-#[wasm_bindgen]
-impl ResettableCounter {
-    /// Adds `change`, which may be negative, and returns the delta.
-    pub fn add(&mut self, change: f64) -> Change {
-        let change = signed("change", change)?;
-        self.0.change(|counter, id| counter.add(id, change))
-    }
-
-    /// Sets the count to 0 and returns the delta.
-    pub fn reset(&mut self) -> Vec<u8> {
-        self.0.apply(Causal::<quipu_crdt::ResettableCounter>::reset)
-    }
-
-    /// The sum of the changes since the last reset. It is exact up to 2^53.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> f64 {
         self.0.value() as f64

@@ -18,6 +18,9 @@ pub(crate) struct Replacement<'a> {
 /// The longest passage that is compared by characters, in bytes.
 const CHARACTERS_BYTES_MAX: usize = 4096;
 
+/// The number of hunks up to which every common word of a passage is kept.
+const FEW_HUNKS: usize = 64;
+
 /// The replacements that turn `old` into `new`, ascending.
 ///
 /// `caret` is the byte in `new` at which the edit ended. It decides where a repeated character was typed or
@@ -40,7 +43,7 @@ pub(crate) fn difference<'a>(old: &str, new: &'a str, caret: Option<usize>) -> V
         .collect()
 }
 
-fn utf16_len(text: &str) -> usize {
+pub(crate) fn utf16_len(text: &str) -> usize {
     if text.is_ascii() { text.len() } else { text.chars().map(char::len_utf16).sum() }
 }
 
@@ -81,13 +84,15 @@ impl Pair<'_> {
     }
 
     /// Compares by words. A passage that keeps no word is replaced as a whole, so that two concurrent rewrites
-    /// do not interleave at its spaces.
+    /// do not interleave at its spaces. So is a long one that keeps less than a third, which unrelated prose does.
     fn words(self, passage: &Hunk) -> Vec<Hunk> {
         let hunks = self.compare(passage, word_len);
         let starts = [passage.old.start].into_iter().chain(hunks.iter().map(|hunk| hunk.old.end));
         let ends = hunks.iter().map(|hunk| hunk.old.start).chain([passage.old.end]);
-        let keeps_word = starts.zip(ends).any(|(start, end)| has_word(&self.old[start..end]));
-        if keeps_word { hunks } else { vec![passage.clone()] }
+        let kept = starts.zip(ends).map(|(start, end)| &self.old[start..end]);
+        let kept: usize = kept.filter(|text| has_word(text)).map(str::len).sum();
+        let is_coincidence = hunks.len() > FEW_HUNKS && kept * 3 < passage.old.len().min(passage.new.len());
+        if kept == 0 || is_coincidence { vec![passage.clone()] } else { hunks }
     }
 
     /// Compares by characters, if that keeps two thirds of the passage. Fewer matches are a coincidence.

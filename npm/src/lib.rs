@@ -18,7 +18,8 @@
 //! # Code map
 //! - `replica.rs`: what the classes share. The macro `replica!` gives each its constructor and the methods that
 //!   synchronise it; `causal!` adds those that forget old replicas. `failure.rs`: exceptions.
-//! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs`, `cart.rs`, `document.rs`, `text.rs`: the classes, by family.
+//! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs` with `resettable.rs`, `cart.rs`, `document.rs`, `text.rs`:
+//!   the classes, by family.
 //! - `value.rs`: plain JavaScript values, to and from the values of documents. `copy.rs`: writes that keep counters.
 //! - `diff.rs`: the difference between two strings.
 //!
@@ -48,6 +49,8 @@ mod failure;
 mod maps;
 #[cfg(feature = "registers")]
 mod registers;
+#[cfg(feature = "maps")]
+mod resettable;
 #[cfg(feature = "sets")]
 mod sets;
 #[cfg(feature = "text")]

@@ -8,7 +8,7 @@ use quipu_crdt::text::{Anchor, Bias, Direction, Edit, History, Offset, Selection
 use quipu_crdt::{Lattice, wire};
 use wasm_bindgen::prelude::*;
 
-use crate::diff::{Replacement, difference};
+use crate::diff::{Replacement, difference, utf16_len};
 use crate::failure::{Failure, unsigned};
 use crate::replica::{Change, Replica, object};
 
@@ -241,17 +241,21 @@ impl Text {
         let mut add = |part| if delta.is_bottom() { delta = part } else { delta.join(&part) };
         // A single operation checks its own arguments. Of several, none may fail after another has been made.
         if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
-            replacements.iter().try_for_each(|replacement| check(text, replacement))?;
+            check(&text.to_string(), replacements)?;
         }
-        // From the end, so that the places of the others stay valid.
-        for &Replacement { from, to, insert } in replacements.iter().rev() {
+        // From the start: a place in a long run that is not ASCII is found by scanning the run up to it.
+        let (mut inserted, mut removed) = (0, 0);
+        for &Replacement { from, to, insert } in replacements {
+            let (from, to) = (from + inserted - removed, to + inserted - removed);
             if !insert.is_empty() || from == to {
                 add(text.insert(id, Offset::Utf16(to), insert)?);
                 self.1.log((!insert.is_empty()).then(|| Edit::Insert { at: to, text: insert.into() }));
+                inserted += utf16_len(insert);
             }
             if from != to {
                 add(text.delete(id, Offset::Utf16(from)..Offset::Utf16(to))?);
                 self.1.log([Edit::Delete { at: from, len: to - from }]);
+                removed += to - from;
             }
         }
         self.1.history.borrow_mut().record(self.1.key, text, &delta, selection, Date::now() as u64);
@@ -267,13 +271,23 @@ impl Editing {
     }
 }
 
-fn check(text: &quipu_crdt::Text, replacement: &Replacement<'_>) -> Result<(), TextError> {
-    if replacement.insert.len() > INSERTED_BYTES_MAX {
-        return Err(TextError::TooLong { bytes: replacement.insert.len() });
+/// Checks that ascending replacements within `text` split no character and are not too long.
+fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> {
+    let (mut chars, mut place) = (text.chars(), 0);
+    for replacement in replacements {
+        if replacement.insert.len() > INSERTED_BYTES_MAX {
+            return Err(TextError::TooLong { bytes: replacement.insert.len() });
+        }
+        for at in [replacement.from, replacement.to] {
+            while place < at {
+                place += chars.next().map_or(1, char::len_utf16);
+            }
+            if place > at {
+                return Err(TextError::InsideCharacter { offset: Offset::Utf16(at) });
+            }
+        }
     }
-    [replacement.from, replacement.to]
-        .into_iter()
-        .try_for_each(|at| text.anchor(Offset::Utf16(at), Bias::Right).map(drop))
+    Ok(())
 }
 
 /// The byte of `text` at which the caret is.

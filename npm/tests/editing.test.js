@@ -110,6 +110,18 @@ test("the caret tells which of several equal characters was typed or deleted", (
   assert.deepEqual(seen, [{ from: 3, to: 3, insert: "a" }, { from: 2, to: 3, insert: "" }]);
 });
 
+test("a long text is replaced by an unrelated one in one piece, and by a similar one word by word", () => {
+  const random = generator(1);
+  const prose = () => Array.from({ length: 2000 }, () => (random(8) ? `é${random(5000)}` : "the")).join(" ");
+  const [text] = pair(prose());
+  const counts = [];
+  text.observe(({ changes }) => counts.push(changes.length));
+  text.set(prose());
+  const articles = text.value.match(/the/g).length;
+  text.set(text.value.replaceAll("the", "a"));
+  assert.deepEqual(counts, [1, articles]);
+});
+
 test("an edit with a wrong place changes nothing", () => {
   const [text] = pair("🧶 tea");
   assert.throws(() => text.edit([{ from: 1, insert: "x" }, { from: 3, to: 4 }]), /inside a character/);

@@ -10,7 +10,7 @@ const pages = [
   ["Parts", [], 3],
   ["Cart", ["cart"], 180],
   ["Text", ["text"], 200],
-  ["Parts, PnCounter, Text", ["counters", "text"], 360],
+  ["Parts, PnCounter, Text", ["counters", "text"], 300],
 ];
 
 for (const [names, families, limit] of pages) {
