@@ -14,6 +14,7 @@
 //!     data: "./paris".into(),
 //!     peers: Vec::new(),
 //!     modes: Vec::new(),
+//!     failover: quipu_server::Failover::default(),
 //!     shared_log: None,
 //!     ranges: None,
 //!     announce: None,
@@ -109,6 +110,7 @@ use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
 pub use client::commands::{is_ignored_setting, setting_names};
+pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
 pub use config::url::{Location, ServerUrl};
@@ -120,8 +122,9 @@ use logging::Logger;
 pub use net::pem::certificate_problem;
 pub use net::remote::{Remote, RemoteConnection};
 pub use net::resp::split_args;
+pub use quipu_site::Role;
 pub use quipu_site::data_dir::{Lost, Repaired};
-pub use quipu_store::{FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
+pub use quipu_store::{ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
 use server::Server;
 pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};

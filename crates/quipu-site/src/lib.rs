@@ -75,7 +75,7 @@ mod wal;
 
 pub use clock::ClockState;
 pub use consensus::RaftLog;
-pub use election::ElectionStatus;
+pub use election::{ElectionStatus, Presence};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::Guard;
 pub use home::readiness::HomeState;

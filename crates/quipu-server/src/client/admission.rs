@@ -10,6 +10,7 @@ use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
 use crate::server::{Server, ServerHandle};
+use crate::shard::execute::WITNESS;
 use crate::shard::{Global, Shard};
 use crate::tasks::POLL_INTERVAL;
 
@@ -77,6 +78,7 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
     // The argument of a move is a prefix of keys in all ranges.
     if server.ranges.is_some()
         && !command.has(flag::MOVES_HOME)
+        && !shard.site.is_witness()
         && let Some(error) = server.misplaced(session.client(), command.keys_of(args))
     {
         return Err(error);
@@ -87,7 +89,18 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
     {
         return shard.refusal_of_call(config, command, args).map_or(Ok(()), Err);
     }
+    if !command.is_store() && config.is_witness() && !is_for_witness(command) {
+        return Err(WITNESS.to_owned());
+    }
     Ok(())
+}
+
+/// Returns true for a command about the connection or the server, and for those of Sentinel clients.
+#[cold]
+fn is_for_witness(command: &CommandSpec) -> bool {
+    const NAMES: &str =
+        "auth client command config echo hello info latency ping quit reset sentinel shutdown slowlog time";
+    NAMES.split(' ').any(|name| command.name.split('|').next() == Some(name))
 }
 
 /// Returns true if a command waits for a pause to end, the disk, the right time, or free memory.

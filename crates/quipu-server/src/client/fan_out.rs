@@ -87,10 +87,11 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
             session.run(server, Routed { range: chosen, ..call });
         }
         Routing::All
-            if command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
-                && !server.shards.iter().all(Shard::decides_about_all) =>
+            if session.is_touring()
+                || command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
+                    && server.shards.iter().any(|shard| shard.site.may_forward()) =>
         {
-            session.out().error("ERR another site is the home of a range of keys: call the command there");
+            session.run_at_each_home(server, call)?;
         }
         Routing::All => {
             let start = session.out().bytes.len();

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use quipu_crdt::NodeName;
 use quipu_site::{TopicHomes, TopicKind};
-use quipu_store::{CommandSpec, Output, flag};
+use quipu_store::{CommandSpec, ELECTED, Output, flag};
 
 use super::commands::Result;
 use super::wait_for::unreachable_home;
@@ -181,16 +181,21 @@ fn homes_to_ask(
     call: SubscriptionCall<'_>,
     names: &[Vec<u8>],
 ) -> Result<BTreeSet<NodeName>> {
-    let site = &server.shards.first().site;
-    let is_reachable = |home: &NodeName| site.is_reachable(home.as_str());
+    let shard = server.shards.first();
+    let site = &shard.site;
+    // The leader confirms for an elected home. Published messages are not relayed, so it must be linked.
+    let is_reachable = |home: &NodeName| home.as_str() != ELECTED && site.is_reachable(home.as_str());
+    let leader = shard.election.linked_leader();
+    let resolve = |home: NodeName| leader.filter(|_| home.as_str() == ELECTED).unwrap_or(home);
     let mut homes = BTreeSet::new();
     for name in names {
         let TopicHomes { required, optional } = site.homes_of_topic(call.kind, name);
-        if let Some(home) = required.filter(|home| call.joins && !is_reachable(home)) {
+        if let Some(home) = required.map(resolve).filter(|home| call.joins && !is_reachable(home)) {
             return Err(unreachable_home(home.as_str()).into());
         }
-        homes.extend(required.into_iter().chain(optional).filter(is_reachable));
+        homes.extend(required.into_iter().chain(optional).map(resolve).filter(is_reachable));
     }
+    homes.remove(&site.name());
     Ok(homes)
 }
 

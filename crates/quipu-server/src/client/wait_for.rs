@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
 use quipu_site::{Outcome, Wal};
-use quipu_store::{Output, play};
+use quipu_store::{ELECTED, Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
@@ -14,6 +14,10 @@ use crate::shard::{Global, Shard};
 /// The error for a command whose outcome is unknown.
 pub(super) const UNKNOWN: &str =
     "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
+
+/// The error for a command that no leader of an elected home has received.
+const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
+    missing voters with `quipu members`";
 
 /// A condition that a client waits for.
 #[derive(Debug)]
@@ -126,6 +130,9 @@ pub(super) fn reply_of(outcome: &Outcome) -> Result<&[u8], String> {
 
 /// Returns the error for a command whose home cannot be reached.
 pub(super) fn unreachable_home(home: &str) -> String {
+    if home == ELECTED {
+        return NO_LEADER.to_owned();
+    }
     format!(
         "LOADING {home} decides about this key and cannot be reached: try again, or move the home with `quipu home`"
     )

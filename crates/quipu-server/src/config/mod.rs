@@ -1,10 +1,11 @@
 //! The configuration of a server.
 //!
 //! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges.
-//! `url.rs` reads the addresses of other servers.
+//! `failover.rs` configures elections, and `url.rs` reads the addresses of other servers.
 //!
 //! Imports: `error`, `logging`, `slots`.
 
+pub(crate) mod failover;
 pub(crate) mod holding;
 pub(crate) mod network;
 pub(crate) mod url;
@@ -16,11 +17,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use quipu_site::Role;
 use quipu_store::{Mode, Policy};
 
 use crate::error::StartError;
 use crate::logging::Level;
 use crate::slots::Range;
+use failover::Failover;
 use holding::Holding;
 use network::{Http, SharedLog, Tls, UnixSocket};
 
@@ -43,6 +46,8 @@ pub struct Config {
     pub peers: Vec<String>,
     /// The consistency modes of key prefixes that the site sets in its cluster when it starts.
     pub modes: Vec<(Vec<u8>, Mode)>,
+    /// The site's part in electing the home.
+    pub failover: Failover,
     /// The shared log, through which the sites exchange their changes in place of links.
     pub shared_log: Option<SharedLog>,
     /// The ranges of keys that this server holds. `None` stands for all keys.
@@ -184,8 +189,9 @@ impl Config {
 
     /// Refuses settings that contradict each other, or leave the server open to other machines.
     pub(crate) fn check(&self) -> Result<(), StartError> {
-        let has_login =
-            !is_missing(self.password.as_deref()) || self.acl_file.is_some() || !self.users.is_empty();
+        // Users are replicated content, which a witness lacks.
+        let has_users = (self.acl_file.is_some() || !self.users.is_empty()) && !self.is_witness();
+        let has_login = !is_missing(self.password.as_deref()) || has_users;
         if !(self.is_local() || has_login && !is_missing(self.secret.as_deref())) {
             return Err(StartError::Open);
         }
@@ -208,7 +214,37 @@ impl Config {
             let reason = "this server does not change the cluster: leave out --alone and --rename";
             return Err(StartError::Setting("read-only".to_owned(), reason));
         }
-        Ok(())
+        self.check_role()
+    }
+
+    /// Refuses a vote that this server could not keep.
+    fn check_role(&self) -> Result<(), StartError> {
+        let name = match self.failover.role {
+            Some(Role::Witness) => "witness",
+            Some(Role::Voter) => "vote",
+            Some(Role::NonVoter) | None => return Ok(()),
+        };
+        let reason = if self.is_read_replica() {
+            "a read replica is no member of its cluster, so it cannot vote: omit this or --read-only"
+        } else if self.fsync == Fsync::SharedLog {
+            "a voter must keep its data directory, and --fsync log may lose it: omit one of them"
+        } else if self.is_witness() && self.alone {
+            "a witness has no data for a new cluster: omit --alone"
+        } else {
+            return Ok(());
+        };
+        Err(StartError::Setting(name.to_owned(), reason))
+    }
+
+    /// Returns the site's role in elections. One that may lose its data directory would forget its votes.
+    pub(crate) fn role(&self) -> Role {
+        let is_durable = self.fsync != Fsync::SharedLog && !self.is_read_replica();
+        self.failover.role.unwrap_or(if is_durable { Role::Voter } else { Role::NonVoter })
+    }
+
+    /// Returns true if the server only votes, and has no keys.
+    pub fn is_witness(&self) -> bool {
+        self.failover.role == Some(Role::Witness)
     }
 
     /// Returns true if other machines can reach this server, and it has neither a secret nor a use for one.

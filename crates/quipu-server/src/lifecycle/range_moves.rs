@@ -142,6 +142,7 @@ async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>)
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;
     wait_for_script(shard.server()).await;
+    stop::transfer_leadership(shard).await?;
     if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_over(shard).await?) {
         return Ok(());
     }

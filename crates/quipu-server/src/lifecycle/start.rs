@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use quipu_crdt::{NodeName, VersionVector};
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
-use quipu_store::{Mode, presets};
+use quipu_store::{Mode, Store, presets};
 
 use super::stop;
 use crate::clock;
@@ -25,6 +25,9 @@ const SNAPSHOT_EVERY: u64 = 10_000;
 
 /// The size of the chunks in which a snapshot is made; clients are served between them.
 const CHUNK: usize = 256 << 10;
+
+/// The field of the reserved key that marks the directory of a witness. A site would take it for an empty cluster.
+const WITNESS: &[u8] = b"\0only votes";
 
 /// The result of opening a shard, beside the shard itself.
 pub(crate) struct OpenedShard {
@@ -80,7 +83,11 @@ pub(crate) fn open(
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);
     let is_new = content.store.version() == VersionVector::default();
+    check_witness(config, &content.store, is_new)?;
     let mut site = Site::open(content, settings(config, port, &name), fastrand::u64(..));
+    if is_new && config.is_witness() {
+        site.store.write_reserved(WITNESS, b"1");
+    }
     // Sites can have joined since the backup.
     let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
     let leaves = config.alone && (is_restored || site.members().len() > 1);
@@ -112,6 +119,19 @@ pub(crate) fn open(
     Ok((shard, OpenedShard { range, effects, is_renamed: renamed.is_some(), has_open_metrics }))
 }
 
+/// Refuses a witness on the directory of a site and the reverse, and a witness that would find no site.
+fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), StartError> {
+    let reason = match (config.is_witness(), store.reserved_field(WITNESS).is_some()) {
+        (true, _) if is_new && config.peers.is_empty() && config.shared_log.is_none() => {
+            "a witness needs --peer with the addresses of the sites, or their --shared-log"
+        }
+        (true, false) if !is_new => "this directory has the data of a site: give the witness an empty one",
+        (false, true) => "this directory is that of a witness: add --witness, or give the site an empty one",
+        _ => return Ok(()),
+    };
+    Err(StartError::Setting("witness".to_owned(), reason))
+}
+
 /// Completes a shard before the first client comes.
 pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
     let shard = ShardHandle::new(server, opened.range);
@@ -141,6 +161,9 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,
-        ..Settings::new("")
+        format: quipu_store::FORMAT,
+        elects: config.failover.elects,
+        role: config.role(),
+        failover_after: config.failover.after,
     }
 }

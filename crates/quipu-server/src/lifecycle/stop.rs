@@ -31,6 +31,9 @@ const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time that a stop waits until the linked sites have its changes.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The longest time that the stop of a leader waits for its successor.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -103,6 +106,22 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
+/// Lets another voter lead an elected home, and waits for it: it may need the vote of this site.
+pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), ShardMoved> {
+    let Some(successor) = shard.with(Shard::transfer_leadership)? else { return Ok(()) };
+    let mut is_over = |shard: &Shard, _: &Global| {
+        shard.election.linked_leader().is_some_and(|leader| leader != shard.site.name())
+            || shard.site.leadership().is_none()
+    };
+    if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_over).await {
+        shard
+            .get()?
+            .logger
+            .warn(format!("{successor} has not taken over as the leader: an election follows"));
+    }
+    Ok(())
+}
+
 /// Redirects the clients to other holders of the keys, and waits for them. Returns false if they stay.
 async fn redirect_clients(server: &ServerHandle) -> bool {
     if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
@@ -153,6 +172,7 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
         }
         sleep(QUIET_PERIOD).await;
     }
+    transfer_leadership(&shard).await?;
     shard.get()?.site.close_to_requests();
     hand_over(&shard).await
 }

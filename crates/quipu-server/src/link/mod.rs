@@ -13,11 +13,11 @@ pub(crate) mod state;
 mod tests;
 mod window;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Audience, Hello, Publication};
+use quipu_site::{Audience, Hello, Publication, Role};
 use tokio::sync::Notify;
 
 use crate::clock::steady;
@@ -33,6 +33,8 @@ const STALLED: &str = "the site has read nothing for 6 seconds; published messag
 pub(crate) struct Links {
     active: BTreeMap<NodeName, Link>,
     ended: BTreeMap<NodeName, EndedLink>,
+    /// The linked witnesses. They get no published messages.
+    witnesses: BTreeSet<NodeName>,
     /// Every connection to another site holds a clone, from its handshake on.
     connections: Rc<()>,
 }
@@ -77,12 +79,18 @@ impl Links {
         let name = NodeName::new(&theirs.site);
         let previous = self.ended.remove(&name).unwrap_or_default();
         let link = Link::new(theirs.formats.1, is_encrypted, previous);
+        if theirs.role == Role::Witness {
+            self.witnesses.insert(name);
+        }
         self.active.entry(name).insert_entry(link).get().waker()
     }
 
     pub(crate) fn remove(&mut self, name: NodeName, audience: &Audience, channels: &Channels) {
         if let Some(link) = self.active.remove(&name) {
-            self.ended.insert(name, link.finish(name, audience, channels));
+            let ended = link.finish(name, audience, channels);
+            if !self.witnesses.remove(&name) {
+                self.ended.insert(name, ended);
+            }
         }
     }
 
@@ -114,7 +122,7 @@ impl Links {
 
     /// Queues a published message for all linked sites, and accounts for it at the others.
     pub(crate) fn publish(&mut self, message: Publication<'_>, audience: &Audience, channels: &Channels) {
-        for (name, link) in &mut self.active {
+        for (name, link) in self.active.iter_mut().filter(|(name, _)| !self.witnesses.contains(name)) {
             link.publish(*name, message, audience, channels);
         }
         for (name, ended) in &mut self.ended {

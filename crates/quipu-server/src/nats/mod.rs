@@ -88,6 +88,11 @@ impl NatsSession {
         format!("{}.dial.{}", self.engine.name(), token(site))
     }
 
+    /// Returns the subject on which witnesses announce their addresses.
+    pub(crate) fn witness_subject(&self) -> String {
+        format!("{}.witnesses", self.engine.name())
+    }
+
     /// Asks a site for a missing value, without a link. A lost question is repeated.
     pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
         let subject = self.dial_subject(site);

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Now};
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Now, Role};
 use quipu_store::FrameError;
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
@@ -219,6 +219,10 @@ async fn run(
         Ok(false) => return Ok(()),
         Ok(true) => {
             let wake = shard.get()?.links.add(theirs, transport.tls().is_some());
+            if theirs.role == Role::Witness || shard.get()?.site.is_witness() {
+                // There is nothing to replicate.
+                shard.get()?.logger.link_state(name.as_str(), IN_SYNC);
+            }
             let result = tokio::select! {
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(shard, &mut reader, name) => result,

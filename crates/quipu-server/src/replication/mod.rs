@@ -3,6 +3,7 @@
 //! - `handshake.rs`: the beginning and the end of a link. `traffic.rs`: its writer and its reader.
 //! - `shared_log.rs`: frames, `tunnel.rs`: links, `read_replicas.rs`: published messages, all through NATS.
 //! - `discovery.rs`, `relay.rs`: the other servers of a sharded cluster, and published messages for them.
+//! - `witness.rs`: how the sites of a shared log find their witnesses.
 //!
 //! Imports: `clock`, `cluster`, `config`, `link`, `logging`, `nats`, `net`, `pubsub`, `server`, `shard`,
 //! `status`, `tasks`.
@@ -14,3 +15,4 @@ pub(crate) mod relay;
 pub(crate) mod shared_log;
 mod traffic;
 mod tunnel;
+mod witness;

@@ -6,11 +6,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::{EngineReply, EngineRequest, Input};
+use quipu_site::{EngineReply, EngineRequest, IN_SYNC, Input};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
 
-use super::{discovery, read_replicas, tunnel};
+use super::{discovery, read_replicas, tunnel, witness};
 use crate::config::network::SharedLog;
 use crate::nats::NatsSession;
 use crate::nats::engine::Engine;
@@ -23,11 +23,17 @@ use crate::tasks::{Boxed, TICK, spawn};
 /// The interval at which a session checks the connection, and the settings of the streams.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The time after which a witness connects again.
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
+
 pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
 ) -> Result<(), ShardMoved> {
     let Some(shared_log) = shard.global().config.shared_log.clone() else { return Ok(()) };
+    if shard.global().config.is_witness() {
+        return Box::pin(serve_witness(&shard, &shared_log)).await;
+    }
     let mut session: Option<Rc<NatsSession>> = None;
     let mut was_down = false;
     spawn(offer_room(shard.clone()));
@@ -47,6 +53,17 @@ pub(crate) async fn serve(
         }
     }
     Ok(())
+}
+
+/// Keeps a witness connected to NATS, for its links. It neither reads the shared log nor appends to it.
+async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<(), ShardMoved> {
+    loop {
+        if let Some(session) = Box::pin(begin(shard, shared_log, false)).await? {
+            shard.get()?.logger.link_state(SHARED_LOG, IN_SYNC);
+            session.ended().await;
+        }
+        sleep(RECONNECT_DELAY).await;
+    }
 }
 
 /// Stops holding publishers back for read replicas.
@@ -95,8 +112,12 @@ async fn begin(
     spawn_in(shard, &session, watch);
     if shared_log.only_reads {
         spawn_in(shard, &session, |shard, session| read_replicas::receive_all(shard, session, was_down));
+    } else if shard.global().config.is_witness() {
+        spawn_in(shard, &session, tunnel::accept_all);
+        spawn_in(shard, &session, witness::announce);
     } else {
         spawn_in(shard, &session, tunnel::accept_all);
+        spawn_in(shard, &session, witness::link_all);
         spawn_in(shard, &session, read_replicas::publish_all);
         spawn_in(shard, &session, discovery::exchange);
     }
@@ -136,6 +157,9 @@ async fn execute(
 
 /// Passes a reply of the engine to the site.
 async fn reply(shard: &ShardHandle, reply: EngineReply<'_>) -> Result<(), ShardMoved> {
+    if shard.global().config.is_witness() {
+        return Ok(());
+    }
     shard.step(Input::SharedLog(reply)).await
 }
 

@@ -18,7 +18,7 @@ use crate::server::ShardHandle;
 use crate::shard::{Global, Shard};
 
 /// The minimum time between two small batches. Under load, fewer and larger messages cost less.
-/// Requests to homes and their results do not wait for it, because clients wait for them.
+/// Requests to homes, their results, proposals and votes do not wait for it, because clients wait for them.
 const MIN_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The interval at which a link checks whether the WAL can be written again.
@@ -26,6 +26,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The maximum number of bytes that are received at a time.
 const READ_BUFFER: usize = 64 << 10;
+
+/// The number of received bytes that count as a heartbeat for elections. On a slow link, heartbeats can queue
+/// behind a window of data for longer than the election timeout.
+const SIGN_OF_LIFE: usize = 4 << 10;
 
 /// The bytes that are being written.
 #[derive(Default)]
@@ -96,6 +100,9 @@ pub(crate) async fn read_all(
         let message = receive_bytes(reader, usize::MAX).await?;
         let size = size_of::<u32>() + message.len();
         received += size;
+        if received / SIGN_OF_LIFE != (received - size) / SIGN_OF_LIFE {
+            shard.with(|shard, _| shard.site.note_traffic(name))?;
+        }
         if received >= BATCH {
             received = 0;
             yield_now().await;

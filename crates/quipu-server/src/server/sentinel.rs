@@ -1,16 +1,19 @@
 //! The site that this server names as the master to clients of Redis Sentinel.
 //!
-//! It is the home, because such programs expect all clients at one server. Each site chooses on its own, and
-//! a stale or differing choice is harmless: every site accepts every command.
+//! It is the home, or the leader of an elected one, because such programs expect all clients at one server.
+//! Each site chooses on its own. A stale or differing choice is harmless: every site accepts every command.
 
 use std::net::{IpAddr, SocketAddr};
 
+use quipu_crdt::NodeName;
 use quipu_site::SWITCH_MASTER;
+use quipu_store::ELECTED;
 
 use super::Server;
 use crate::clock::steady;
 use crate::config::network::SharedLog;
 use crate::registry::Client;
+use crate::shard::Shard;
 
 /// The time for which an unreachable home is still named, in milliseconds. Clients stay through a restart.
 const DOWN_AFTER: u64 = 5000;
@@ -65,13 +68,17 @@ pub(super) fn tick(server: &mut Server) {
 
 /// Returns the home, or else this site. Without an answer, clients ask the next server on their list.
 fn choose(server: &mut Server) -> Option<Member> {
-    let site = &server.shards.first().site;
+    let Shard { site, election, .. } = server.shards.first();
     // A read replica has no links, so it would never notice that the home is lost.
-    if site.only_reads() {
+    if site.only_reads() || site.is_witness() {
         return None;
     }
-    let home = site.store.homes.home_of(b"").and_then(|(_, home)| site.members().remove_entry(&home.site));
-    let is_lost = home.as_ref().is_some_and(|(name, _)| !site.is_reachable(name));
+    let home = site.store.homes.home_of(b"").map(|(_, home)| NodeName::new(&home.site));
+    let is_elected = home == Some(ELECTED.into());
+    let home = if is_elected { election.latest_leader() } else { home };
+    let home = home.and_then(|name| site.members().remove_entry(name.as_str()));
+    let is_vacant = is_elected && election.linked_leader().is_none();
+    let is_lost = home.as_ref().is_some_and(|(name, _)| is_vacant || !site.is_reachable(name));
     let since = &mut server.sentinel.unreachable_since;
     *since = is_lost.then(|| since.unwrap_or_else(steady));
     let is_down = since.is_some_and(|since| steady() - since >= DOWN_AFTER);

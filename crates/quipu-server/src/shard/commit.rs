@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Effect, Input, Publication, Site, SnapshotStep, Wal};
+use quipu_site::{Effect, Input, Message, Publication, Site, SnapshotStep, Wal};
 use quipu_store::{Mode, Rope};
 
 use super::Shard;
@@ -171,7 +171,7 @@ impl Shard {
         // A request that has waited for the same frame publishes after these messages.
         self.release_messages(global);
         while let Some(site) = self.site.take_answered_site() {
-            self.requests.urgency(site).notify_one();
+            self.hurry(site);
         }
         effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
@@ -190,8 +190,8 @@ impl Shard {
                 self.requests.add_answer(number, outcome);
                 global.clients.enforce_budget(global.config.max_memory);
             }
-            // The receivers live as long as the shard's tasks.
-            Effect::Dial(address) => _ = self.dials.send(address),
+            Effect::Dial(address) => self.dial(address),
+            // The receiver lives as long as the shard's tasks.
             Effect::SharedLog(request) => _ = self.engine_requests.send(request),
             Effect::Snapshot(step) => {
                 if matches!(step, SnapshotStep::Begin) {
@@ -225,8 +225,26 @@ impl Shard {
                 session.ask(name.as_str(), message.into_vec());
             }
         } else if let Some(link) = self.links.get_mut(name) {
+            let is_urgent = Message::is_urgent(message.piece_at(0));
             link.send(message);
+            if is_urgent {
+                self.hurry(name);
+            }
         }
+    }
+
+    /// Makes the link to a site send at once, without its pause between small batches.
+    fn hurry(&mut self, name: NodeName) {
+        self.requests.urgency(name).notify_one();
+        self.notify_progress();
+    }
+
+    /// Lets another voter lead an elected home, if this site does. Returns that voter.
+    pub(crate) fn transfer_leadership(&mut self, global: &mut Global) -> Option<NodeName> {
+        let mut successor = None;
+        self.drive(global, |site, wal, effects| successor = site.transfer_leadership(wal, now(), effects));
+        self.commit(global);
+        successor
     }
 
     /// Sets the store's clock, which stands still for a script.
@@ -270,8 +288,11 @@ impl Shard {
             self.last_snapshot = Some(ended);
             self.step(global, Input::SnapshotSaved(ended, size));
         }
+        let is_stuck = self.election.is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
+        self.site.note_unwritable(is_stuck);
         self.step(global, Input::Tick);
         self.commit(global);
+        self.election.update(&self.site, global, &self.logger);
         self.home_health.tick(&mut self.site, &self.wal, &self.directory, &self.logger);
         self.free_frames();
     }

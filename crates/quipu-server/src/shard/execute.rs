@@ -12,6 +12,10 @@ use crate::logging::Level;
 /// The error for a command that needs memory beyond `maxmemory`.
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
+/// The error of a witness for all commands that are not about the server itself.
+pub(crate) const WITNESS: &str =
+    "ERR this server is a witness, which only votes and has no data: connect to a site";
+
 impl Shard {
     /// Runs a command of the store in a database, and publishes its keyspace events.
     #[expect(clippy::inline_always, reason = "each command passes here")]
@@ -145,6 +149,7 @@ impl Shard {
     #[cold]
     fn explain(&self, config: &Config, refusal: Option<Refusal>) -> Option<String> {
         let text = match refusal {
+            _ if self.site.is_witness() => WITNESS,
             Some(Refusal::Loading) if self.site.hello(0, Vec::new()).founding != 0 => {
                 "LOADING this site is waiting for a cluster, or for all sites in --peer to form one"
             }

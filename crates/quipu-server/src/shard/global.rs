@@ -24,6 +24,8 @@ pub(crate) struct Global {
     pub(crate) migration: Migration,
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
+    /// True once the log needs no advice about a fixed home. One message covers all ranges.
+    pub(crate) has_advised: bool,
 }
 
 impl Global {
@@ -39,6 +41,7 @@ impl Global {
             migration: Migration::default(),
             counters: Counters::default(),
             latency: Latency::default(),
+            has_advised: false,
         }
     }
 }

@@ -6,8 +6,9 @@ use std::path::Path;
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Peer, Site, Wal};
-use quipu_store::{HOMES, MODES, Mode, Store, ordered, presets};
+use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, ordered, presets};
 
+use super::election;
 use crate::clock::steady;
 use crate::logging::Logger;
 use crate::storage::files::Directory;
@@ -75,13 +76,16 @@ impl HomeHealth {
         let has_others = is_member && site.members().len() > 1;
         self.keep_mark(site, wal, directory, has_others);
         let is_writable = !wal.disk().has_problem();
-        let homes = site.home_states().into_iter().filter(|_| is_member).map(|(name, state)| {
+        let fixed = site.home_states().into_iter().filter(|(name, _)| is_member && *name != ELECTED);
+        let elected = site.election().filter(|_| is_member || site.is_witness());
+        let elected = elected.map(|status| ("AUTO".to_owned(), election::describe(site, &status)));
+        let fixed = fixed.map(|(name, state)| {
             // A site does not read its links while it cannot write, so silence means nothing.
             let is_unread = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
             let state = if is_unread { HomeState::Up } else { state };
             (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
         });
-        self.homes = ordered::collect(homes);
+        self.homes = ordered::collect(fixed.chain(elected));
         self.is_missing =
             has_others && site.store.format() >= HOMES && !site.store.homes.all().contains_key(&b""[..]);
         if has_others

@@ -6,12 +6,14 @@
 //! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
+//! - `election.rs`: the same for an elected home, and the changes of its leader.
 //!
 //! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`,
 //! `pubsub`, `registry`, `storage`.
 
 mod backlog;
 mod commit;
+pub(crate) mod election;
 mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
@@ -26,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_site::{Effect, EngineRequest, Outcome, Site, Task, Wal};
-use quipu_store::{Mode, RESERVED};
+use quipu_store::{ELECTED, Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
@@ -40,6 +42,7 @@ use crate::pubsub::held::HeldMessages;
 use crate::registry::HeldReplies;
 use crate::storage::wal::FileWal;
 use backlog::Backpressure;
+use election::ElectionWatch;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
@@ -58,6 +61,7 @@ pub(crate) struct Shard {
     pub(crate) backlog: Backpressure,
     pub(crate) saves: Saves,
     pub(crate) home_health: HomeHealth,
+    pub(crate) election: ElectionWatch,
     range: u16,
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
@@ -112,6 +116,7 @@ impl Shard {
             backlog: Backpressure::default(),
             saves: Saves::new(),
             home_health,
+            election: ElectionWatch::default(),
             range,
             directory,
             _lock: lock,
@@ -204,6 +209,24 @@ impl Shard {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
     }
 
+    /// Returns true while the voters of an elected home elect a leader, and clients wait for that.
+    pub(crate) fn is_electing(&self) -> bool {
+        self.election.linked_leader().is_none()
+            && self.site.is_reachable(ELECTED)
+            && self.site.election().is_some_and(|status| !status.is_relayed)
+    }
+
+    /// Returns true while the site waits for the content of its cluster. A witness needs none.
+    pub(crate) fn awaits_snapshot(&self) -> bool {
+        self.site.is_loading() && !self.site.is_witness()
+    }
+
+    /// Asks for a link to the site with this address.
+    pub(crate) fn dial(&self, address: String) {
+        // The receiver lives as long as the shard's tasks.
+        _ = self.dials.send(address);
+    }
+
     pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {
         self.nats.upgrade()
     }
@@ -219,11 +242,17 @@ impl Shard {
 
     /// Returns true if the shared log can be reached, and has lost no messages.
     pub(crate) fn follows_shared_log(&self) -> bool {
+        if self.site.is_witness() {
+            return self.nats().is_some_and(|session| !session.is_over());
+        }
         self.site.known_to_shared_log().is_some() && !self.site.has_shared_log_gap()
     }
 
     /// Returns the number of bytes of the WAL that the shared log lacks.
     pub(crate) fn shared_log_lag(&self) -> u64 {
+        if self.site.is_witness() {
+            return 0;
+        }
         self.wal.end().saturating_sub(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
     }
 

@@ -132,6 +132,7 @@ impl Shard {
         global.broker.fail_barriers(name);
         self.update_congestion(global);
         self.step(global, Input::Unlinked(name));
+        self.election.update(&self.site, global, &self.logger);
     }
 
     fn deliver(&self, global: &mut Global, from: NodeName, message: &[u8]) {

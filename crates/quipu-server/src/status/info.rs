@@ -8,6 +8,7 @@ use quipu_site::TopicKind;
 use quipu_site::Wal;
 use quipu_store::{DATABASES, Output, RaceKind};
 
+use super::election::{elections, role_name};
 use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::steady;
@@ -214,9 +215,10 @@ fn persistence(server: &Server, info: &mut Info) {
     let snapshots = wal.disk().snapshots();
     let problem = wal.disk().problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
-    info.add_flag("loading", site.is_loading());
+    info.add_flag("loading", server.shards.first().awaits_snapshot());
     info.add("log_bytes", wal.end() - wal.begin());
     info.add("log_bytes_not_written", wal.disk().sent() - wal.written());
+    info.add("log_fsyncs", server.shards.sum(|shard| shard.wal.disk().syncs()));
     info.add("disk_errors", wal.disk().errors());
     info.add_flag("aof_enabled", true);
     info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
@@ -298,6 +300,7 @@ fn replication(server: &Server, info: &mut Info) {
     let _ = global.migration.write_info(evicting_peers, &mut info.0);
     info.add("connected_slaves", 0_u64);
     info.add("site", site.name());
+    info.add("site_role", role_name(global.config.role()));
     info.add("format", site.store.format());
     // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
     info.add("master_replid", run_id(server));
@@ -317,6 +320,7 @@ fn replication(server: &Server, info: &mut Info) {
     }
     info.add_flag("home_missing", super::lacks_home(shards));
     info.add("home_problem", super::home_problems(shards).join("; "));
+    election(server, info);
     clocks(shards, info);
     if let Some((is_up, lag)) = super::shared_log_state(server) {
         info.add("shared_log", format!("link={},lag_bytes={lag}", link_status(is_up)));
@@ -342,6 +346,43 @@ fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
         format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end() - wal.begin());
     let absent = site.absent_since_start().map(|name| format!("name={name},{absent}"));
     known.chain(absent).enumerate().for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
+    for (index, (name, is_linked)) in site.witnesses().into_iter().enumerate() {
+        info.add(&format!("witness{index}"), format!("name={name},link={}", link_status(is_linked)));
+    }
+}
+
+/// Writes the state of the first elected home, and with ranges a line for each.
+fn election(server: &Server, info: &mut Info) {
+    let all = elections(server);
+    let is_electable = |shard: &Shard| shard.site.can_elect() && !shard.site.awaits_election();
+    info.add_flag("home_elected", !all.is_empty());
+    info.add_flag("home_electable", all.is_empty() && server.shards.iter().any(is_electable));
+    let Some(first) = all.first() else { return };
+    let (changes, recent_changes) = first.shard.election.leader_changes();
+    info.add("home_leader", first.leader());
+    info.add("home_term", first.status.term);
+    info.add("home_voters", first.voters().join(","));
+    info.add("home_witnesses", first.witnesses().join(","));
+    info.add("home_spare_voters", first.spare_voters());
+    info.add_flag("home_relayed", first.status.is_relayed);
+    info.add("home_leader_changes", changes);
+    info.add("home_recent_leader_changes", recent_changes);
+    info.add("home_open_entries", first.status.open.0);
+    info.add("home_open_bytes", first.status.open.1);
+    info.add("home_draft_keys", first.status.draft.0);
+    info.add("home_draft_bytes", first.status.draft.1);
+    for election in &all {
+        let Some(range) = election.range else { return };
+        let line = format!(
+            "leader={},term={},voters={},witnesses={},spare_voters={}",
+            election.leader(),
+            election.status.term,
+            election.voters().join("|"),
+            election.witnesses().join("|"),
+            election.spare_voters()
+        );
+        info.add(&format!("home_range{range}"), line);
+    }
 }
 
 fn clocks(shards: &Shards, info: &mut Info) {

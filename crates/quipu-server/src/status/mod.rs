@@ -1,11 +1,12 @@
 //! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`), memory (`memory.rs`) and races
 //! (`races.rs`).
 //!
-//! This file combines the health of all shards.
+//! This file combines the health of all shards, and `election.rs` describes their elected homes.
 //!
 //! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`,
 //! `small_map`.
 
+mod election;
 pub(crate) mod info;
 pub(crate) mod memory;
 pub(crate) mod prometheus;
@@ -69,6 +70,13 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
 /// Returns why the server is not ready. Without the shared log, a read replica's data can be of any age.
 pub(crate) fn unreadiness(server: &Server) -> Option<String> {
     let shard = server.shards.first();
+    if shard.site.is_witness() {
+        return shard
+            .wal
+            .disk()
+            .problem()
+            .map(|problem| format!("MISCONF votes cannot be written: {problem}"));
+    }
     let is_read_replica = shard.site.only_reads();
     let staleness = shared_log_problem(server).filter(|_| is_read_replica);
     let refusal = shard.refusal(&server.global.config, !is_read_replica, false);

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use quipu_site::{Peer, Wal};
 use quipu_store::{Policy, RaceKind};
 
+use super::election::{ShardElection, elections};
 use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
@@ -43,6 +44,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     calls(&server.command_stats, &mut page);
     http(&server.http, &mut page);
     replication(server, &mut page);
+    election(server, &mut page);
     clocks(&server.shards, &mut page);
     race_counts(&server.shards, &mut page);
     page.text
@@ -91,7 +93,7 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
     let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
     let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
     let is_writable = shards.iter().all(|shard| shard.wal.disk().problem().is_none());
-    let is_ready = !shards.iter().any(|shard| shard.site.is_loading());
+    let is_ready = !shards.iter().any(Shard::awaits_snapshot);
     let evicts = shards.first().site.store.eviction.policy().0 != Policy::None;
     for (name, help, value) in [
         ("quipu_commands_total", "Commands executed", global.counters.commands),
@@ -175,12 +177,42 @@ fn replication(server: &Server, page: &mut Page) {
         page.metric("quipu_shared_log_failures_total", "Lost or silent connections to the shared log")
             .value(server.global.counters.shared_log_failures);
     }
-    page.metric("quipu_home_up", "0 if a home is unreachable, catching up, or cannot write its log");
+    page.metric(
+        "quipu_home_up",
+        "0 if a home is unreachable, catching up, has no leader, or cannot write its log",
+    );
     for (site, status) in home_statuses(&server.shards) {
         page.labelled("site", site, u8::from(status == "up"));
     }
     page.metric("quipu_home_missing", "1 if the cluster has several sites and no home")
         .value(u8::from(lacks_home(&server.shards)));
+}
+
+/// Writes the state of the elected home of each range. A read replica takes no part in elections.
+fn election(server: &Server, page: &mut Page) {
+    let mut all = elections(server);
+    all.retain(|election| !election.shard.site.only_reads());
+    let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {
+        page.metric(name, help);
+        for election in &all {
+            match election.range {
+                Some(range) => page.labelled("range", &range.to_string(), value(election)),
+                None => page.value(value(election)),
+            }
+        }
+    };
+    add("quipu_election_has_leader", "1 if the site knows a leader", &|it| it.status.leader.is_some().into());
+    add("quipu_election_is_leader", "1 if the site is the leader", &|it| {
+        (it.status.leader == Some(it.shard.site.name())).into()
+    });
+    add("quipu_election_term", "The latest term", &|it| it.status.term as f64);
+    add("quipu_election_leader_changes_total", "New leaders", &|it| {
+        it.shard.election.leader_changes().0 as f64
+    });
+    add("quipu_election_voters", "Voters, with witnesses", &|it| it.status.voters.len() as f64);
+    add("quipu_election_spare_voters", "Reachable voters beyond a majority", &|it| it.spare_voters() as f64);
+    add("quipu_election_open_bytes", "Size of the uncommitted proposals", &|it| it.status.open.1 as f64);
+    add("quipu_election_draft_bytes", "Size of the leader's copies of keys", &|it| it.status.draft.1 as f64);
 }
 
 fn clocks(shards: &Shards, page: &mut Page) {
@@ -217,8 +249,10 @@ fn race_counts(shards: &Shards, page: &mut Page) {
 /// Returns the other sites, whether each is linked, and its lag in bytes. The worst range counts.
 fn members(shards: &Shards) -> SmallMap<String, (bool, u64)> {
     let mut all = SmallMap::new();
-    // A read replica needs no links.
-    for Shard { site, wal, .. } in shards.iter().filter(|shard| !shard.site.only_reads()) {
+    // Read replicas and witnesses have no replication links.
+    for Shard { site, wal, .. } in
+        shards.iter().filter(|shard| !shard.site.only_reads() && !shard.site.is_witness())
+    {
         for name in site.members().into_keys().filter(|name| name != site.name().as_str()) {
             let peer = site.peer(name.as_str().into());
             let (is_up, lag) = all.get_or_insert_with(name, || (true, 0));

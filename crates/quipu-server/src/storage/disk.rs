@@ -123,6 +123,8 @@ struct DiskStatus {
     /// Errors that are not logged yet, and the number of all errors.
     warnings: Vec<String>,
     errors: u64,
+    /// Number of syncs of the WAL.
+    syncs: u64,
 }
 
 impl DiskState {
@@ -244,6 +246,11 @@ impl Disk {
     /// Returns the number of errors since the start.
     pub(crate) fn errors(&self) -> u64 {
         lock(&self.state.status).errors
+    }
+
+    /// Returns the number of syncs of the WAL since the start.
+    pub(crate) fn syncs(&self) -> u64 {
+        lock(&self.state.status).syncs
     }
 
     fn send(&self, job: DiskJob) {
@@ -471,6 +478,7 @@ impl WalThread {
 
     /// Records the result of a sync. After an error, the next write begins a new file.
     fn record_sync(&self, synced: Synced) {
+        lock(&self.state.status).syncs += 1;
         if let Err(error) = self.state.write(|writer| writer.end_sync(synced)) {
             self.state.warn(format!(
                 "fsync of the write-ahead log failed, so its tail is written to a new file: {error}"

@@ -87,6 +87,17 @@ pub struct ElectionStatus {
     pub draft: (usize, usize),
 }
 
+/// The state of a voter, as one site sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// The voter is this site, or is linked and not silent.
+    Reachable,
+    /// The voter has no link to this site, or is silent.
+    Unreachable,
+    /// A site has the voter's name, but another data directory or no vote.
+    Replaced,
+}
+
 impl Election {
     pub(crate) fn new(recovered: RaftLog) -> Self {
         Self { recovered, ..Self::default() }

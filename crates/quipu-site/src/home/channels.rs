@@ -96,6 +96,7 @@ pub(super) fn is_known(call: &[&[u8]]) -> bool {
 pub(crate) fn refusal(store: &Store, call: &[&[u8]]) -> Option<String> {
     let Publication { kind, channel, .. } = Publication::of_call(call)?;
     let home = homes_of(store, kind, channel).required?;
+    let home = routing::shown(home.as_str());
     Some(format!(
         "ERR {home} orders the messages of this channel: publish outside the script, or pass the channel as a key"
     ))

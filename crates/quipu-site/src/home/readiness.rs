@@ -242,6 +242,7 @@ impl Readiness {
         match self.may_forward(store, replica).then(|| routing::place(store, call, true))? {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {
+                let site = routing::shown(&site);
                 Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
             }
             _ => Some(SEVERAL.to_owned()),

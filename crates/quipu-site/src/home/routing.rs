@@ -1,6 +1,6 @@
 //! The place at which a command runs.
 
-use quipu_store::{CommandSpec, Database, Mode, Store, flag};
+use quipu_store::{CommandSpec, Database, ELECTED, Mode, Store, flag};
 
 use crate::protocol::Task;
 use crate::replica::Replica;
@@ -37,6 +37,11 @@ impl Place {
 
 /// The error for commands that cannot run together.
 pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME lists them";
+
+/// Returns the name of a home in a message to a client.
+pub(super) fn shown(home: &str) -> &str {
+    if home == ELECTED { "the elected home" } else { home }
+}
 
 /// A command with its arguments, in a database.
 #[derive(Clone, Copy)]

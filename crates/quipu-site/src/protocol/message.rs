@@ -222,6 +222,11 @@ impl<'a> Message<'a> {
         matches!(bytes, [1, ..])
     }
 
+    /// Returns true for an encoded [`Message::Raft`] or [`Message::SessionLost`]. Clients wait for these.
+    pub const fn is_urgent(message: &[u8]) -> bool {
+        matches!(message, [22 | 25, ..])
+    }
+
     /// True for an encoded [`Message::MissingValue`] or [`Message::Absent`], which repeat and may be skipped.
     pub const fn is_periodic(message: &[u8]) -> bool {
         matches!(message, [7 | 8, ..])

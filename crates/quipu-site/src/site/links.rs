@@ -1,12 +1,14 @@
 //! Links: their beginning and end, what they send, and the part that each received message goes to.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::{OLDEST, Store};
+use quipu_store::{OLDEST, Store, Voter, has_first_voters};
 
 use super::{Io, Site};
 use crate::clock::READINGS;
+use crate::election::Presence;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust};
+use crate::replica::members;
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -72,6 +74,35 @@ impl Site {
     pub fn note_alive(&mut self, name: NodeName) {
         self.peers.update(name, |peer| peer.note_alive(self.store.now()));
         self.election.note_alive(name);
+    }
+
+    /// Notes that data arrives from a site. Its heartbeats for elections can be queued behind that data.
+    pub fn note_traffic(&mut self, name: NodeName) {
+        self.election.note_alive(name);
+    }
+
+    /// Returns whether a voter can take part in elections, as far as this site can tell.
+    pub fn presence_of(&self, voter: &Voter) -> Presence {
+        let directory = if voter.name == self.name() {
+            Some(self.store.directories.own()).filter(|_| self.replica.settings().role != Role::NonVoter)
+        } else if let Some(hello) = self.election.links.get(voter.name) {
+            Some(hello.directory).filter(|_| hello.role != Role::NonVoter)
+        } else if self.is_reachable(voter.name.as_str()) {
+            self.peer(voter.name).and_then(Peer::voter)
+        } else {
+            return Presence::Unreachable;
+        };
+        if directory == Some(voter.directory) { Presence::Reachable } else { Presence::Replaced }
+    }
+
+    /// Returns true if the home is fixed, and this site has links to enough voters for an elected one.
+    pub fn can_elect(&self) -> bool {
+        self.store.homes.chain().is_none() && has_first_voters(&self.store)
+    }
+
+    /// Returns true if the cluster was founded to elect its home, and waits for enough voters.
+    pub fn awaits_election(&self) -> bool {
+        members::awaits_election(&self.store)
     }
 
     /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.

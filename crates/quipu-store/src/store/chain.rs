@@ -28,7 +28,7 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
         );
     }
     let voters: Vec<Voter> = store.peers.candidates().iter().copied().take(FIRST_VOTERS).collect();
-    if voters.iter().filter(|voter| !voter.is_witness).count() < 2 || voters.len() < FIRST_VOTERS {
+    if !has_first_voters(store) {
         let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
         let found = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         return Err(format!(
@@ -40,6 +40,12 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
     store.decide(&Change::Chain(Chain { id, revision: 0, term: 0, voters }));
     Ok(())
+}
+
+/// Returns true if the format and the linked sites allow a chain to begin.
+pub fn has_first_voters(store: &Store) -> bool {
+    let voters = store.peers.candidates().get(..FIRST_VOTERS).unwrap_or_default();
+    store.format() >= ELECTIONS && voters.iter().filter(|voter| !voter.is_witness).count() >= 2
 }
 
 /// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.

@@ -1,6 +1,7 @@
 //! `quipu serve`: the server.
 
 mod directives;
+mod failover;
 mod file;
 mod help;
 mod http;
@@ -31,6 +32,7 @@ use super::connection::{Unechoed, refuse_url};
 use crate::exit::Exit;
 use crate::memory::{allocated, spawn_purger};
 use crate::terminal::say;
+use failover::FailoverFlags;
 use help::{EXAMPLES, LIMITS, LOGGING, NETWORK, REPLICATION, RESTORING, SECURITY, STORAGE};
 use http::HttpFlags;
 use introduction::Introduction;
@@ -133,6 +135,8 @@ struct Settings {
     #[command(flatten)]
     log: LogFlags,
     #[command(flatten)]
+    failover: FailoverFlags,
+    #[command(flatten)]
     ranges: RangeFlags,
     /// Data directory, for the write-ahead log and snapshots [default: ./quipu-data]
     #[arg(long, value_name = "DIR", env = "QUIPU_DATA", help_heading = STORAGE)]
@@ -202,6 +206,7 @@ impl ServeCommand {
         refuse_url(file.as_slice(), "write --peer before each address of a site")?;
         let Combined { settings, config, warnings } = sources::combine(self.settings, self.redis, file)?;
         settings.log.check()?;
+        settings.failover.check()?;
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
         messages.check().map_err(Exit::usage)?;
         if !ranges::is_child() {
@@ -271,6 +276,7 @@ impl Settings {
             peer: first_list(self.peer, other.peer),
             consistency: first_list(self.consistency, other.consistency),
             log: self.log.or(other.log),
+            failover: self.failover.or(other.failover),
             ranges: self.ranges.or(other.ranges),
             announce: first(self.announce, other.announce),
             fsync: first(self.fsync, other.fsync),
@@ -318,6 +324,7 @@ impl Settings {
                 .into_iter()
                 .map(|PrefixMode(prefix, mode)| (prefix, mode))
                 .collect(),
+            failover: self.failover.settings(),
             shared_log: self.log.settings(),
             ranges: None,
             announce: value(self.announce).map(|address| address.0),

@@ -1,5 +1,7 @@
 //! `quipu members`, `quipu forget` and `quipu move`: commands for running servers. `home.rs` has `quipu home`.
+//! `election.rs` reads the state of an elected home.
 
+pub(super) mod election;
 mod home;
 
 use std::process::ExitCode;
@@ -8,10 +10,12 @@ use std::time::Duration;
 
 use clap::Args;
 use quipu_server::ServerUrl;
+use serde_json::json;
 
 use super::connection::{Access, Unechoed};
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, present, say};
+use election::{Election, fields_of, wait_for_elections};
 pub(crate) use home::HomeCommand;
 
 /// Longest time in which a server must receive a range, and the interval between two looks.
@@ -21,9 +25,16 @@ const LOOK: Duration = Duration::from_millis(100);
 /// List the sites (replicas) of a cluster.
 ///
 /// A site is a replica that accepts writes. Each line has a site's name, its address, and whether --server is connected
-/// to it. Problems of the home follow.
+/// to it. With an elected home, it also has the site's role: leader, voter, witness or non-voter. Problems of
+/// the home follow.
 #[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  quipu members --server 10.0.0.1:6379
+  quipu members --json | jq -r '.elections[].leader'")]
 pub struct MembersCommand {
+    /// Print the members, the elections and the problems as JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -32,6 +43,8 @@ pub struct MembersCommand {
 ///
 /// The other sites stop retaining their write-ahead log for it. Writes that only this site had are lost. To join again,
 /// it must start with an empty data directory.
+///
+/// The removal of a voter of an elected home needs a majority of the voters. The command waits for that.
 #[derive(Args, Debug)]
 pub struct ForgetCommand {
     /// Name of the site to remove
@@ -58,30 +71,63 @@ pub struct MoveCommand {
 impl MembersCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let words = self.access.ask(&["QUIPU.MEMBERS"])?;
-        for member in words.chunks(3) {
-            say(member.join("  "));
-        }
-        // Releases before format 5 have no such line.
         let info = self.access.ask(&["INFO", "replication"])?.concat();
-        if info.contains("slave_read_only:1") {
+        let fields = fields_of(&info);
+        // Earlier releases lack some fields.
+        let field =
+            |wanted: &str| fields.iter().find(|(name, _)| *name == wanted).map_or("", |(_, value)| value);
+        let elections = Election::parse(&fields);
+        // A site can have another role in each range.
+        let role = |name| if let [election] = &elections[..] { Some(election.role_of(name)) } else { None };
+        // Witnesses are no members, and have no lasting address.
+        let witnesses = (0..fields.len()).map_while(|index| {
+            let (name, link) =
+                field(&format!("witness{index}")).strip_prefix("name=")?.rsplit_once(",link=")?;
+            Some([name, "-", if link == "up" { "linked" } else { "away" }])
+        });
+        let members = words.as_chunks::<3>().0.iter().map(|member| member.each_ref().map(String::as_str));
+        let members = members.map(|member| (member, role(member[0])));
+        let members = members.chain(witnesses.map(|witness| (witness, Some("witness"))));
+        let outdated: Vec<_> = field("format_kept_for").split_terminator(',').collect();
+        let problems: Vec<_> = field("home_problem").split_terminator("; ").collect();
+        if self.json {
+            let members = members.map(|([name, address, state], role)| {
+                json!({ "name": name, "address": address, "state": state, "role": role })
+            });
+            let report = json!({
+                "members": members.collect::<Vec<_>>(),
+                "elections": elections.iter().map(Election::json).collect::<Vec<_>>(),
+                "format_kept_for": outdated,
+                "problems": problems,
+            });
+            say(report.to_string());
+            return Ok(ExitCode::SUCCESS);
+        }
+        for ([name, address, state], role) in members {
+            say(format!("{name}  {address}  {state}  {}", role.unwrap_or_default()).trim_end());
+        }
+        elections.iter().map(Election::text).for_each(say);
+        if field("slave_read_only") == "1" {
             say("this server is a read-only replica that follows the shared log of these sites");
         }
-        let kept = info.lines().find_map(|line| line.strip_prefix("format_kept_for:")).unwrap_or_default();
-        for site in kept.split(',').filter(|site| !site.is_empty()) {
+        for site in outdated {
             say(format!("{site} keeps the older format: it runs an older Quipu, or is not linked"));
         }
-        let problems = info.lines().find_map(|line| line.strip_prefix("home_problem:")).unwrap_or_default();
-        problems.split("; ").filter(|problem| !problem.is_empty()).for_each(say);
+        problems.into_iter().for_each(say);
         Ok(ExitCode::SUCCESS)
     }
 }
 
 impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        match &*self.access.ask(&["QUIPU.FORGET", &self.site])?.concat() {
-            "0" => return Err(Exit::usage(format!("there is no site `{}`; see `quipu members`", self.site))),
-            _ => say(format!("{} was removed from the cluster", self.site)),
+        let site = &self.site;
+        if self.access.ask(&["QUIPU.FORGET", site])?.concat() == "0" {
+            return Err(Exit::usage(format!("there is no site `{site}`; see `quipu members`")));
         }
+        let failure = format!("{site} was removed from the members, but is still a voter");
+        let elections = wait_for_elections(&self.access, &failure, &|election| !election.has_voter(site))?;
+        say(format!("{site} was removed from the cluster"));
+        elections.iter().map(Election::text).for_each(say);
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -10,6 +10,7 @@ use crate::client::session::Session;
 use crate::net::resp::hex;
 use crate::server::Server;
 use crate::server::sentinel::{self, Member, locate, other_sites, this_site};
+use crate::shard::election::reachable_voters;
 
 const SHARDED: &str = "ERR this server is sharded with --ranges or --cores: use a client for Redis Cluster";
 const NO_MASTER: &str =
@@ -39,8 +40,8 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
     let master = sentinel::master(server, session.client());
-    let mut members = if site.only_reads() { Vec::new() } else { other_sites(server) };
-    members.push(this_site(server));
+    let mut members = if site.only_reads() || site.is_witness() { Vec::new() } else { other_sites(server) };
+    members.extend((!site.is_witness()).then(|| this_site(server)));
     let mut replicas = Vec::new();
     for member in members {
         let is_master = master.as_ref().is_some_and(|master| master.name == member.name);
@@ -72,17 +73,22 @@ pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8
     Ok(Response::Array(sentinels))
 }
 
-/// Tells monitors whether this site reaches a majority of the sites. Nothing else depends on that.
+/// Tells monitors whether this site reaches a majority: of the voters, or of the sites of a fixed home.
 pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
-    let members = site.members();
-    let usable = members.keys().filter(|name| site.is_reachable(name)).count();
-    let count = format!("{usable} usable Sentinels of {}", members.len());
-    if usable < majority(members.len()) {
+    let (usable, all, failover) = if let Some(status) = site.election() {
+        (reachable_voters(site, &status), status.voters.len(), "The home fails over automatically")
+    } else {
+        let members = site.members();
+        let usable = members.keys().filter(|name| site.is_reachable(name)).count();
+        (usable, members.len(), "The home moves only by command")
+    };
+    let count = format!("{usable} usable Sentinels of {all}");
+    if usable < majority(all) {
         return Err(format!("NOQUORUM {count}. `quipu members` shows the links of this site").into());
     }
-    Ok(Response::Status(format!("OK {count}. The home moves only by command").into()))
+    Ok(Response::Status(format!("OK {count}. {failover}").into()))
 }
 
 pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
@@ -142,13 +148,13 @@ fn describe(name: &str, member: &Member, role: &str, is_up: bool, more: &[(&str,
     Response::Map(common.iter().chain(more).map(|&(name, value)| [name.into(), value.into()]).collect())
 }
 
-/// Returns false if a site is known to be of no use to clients. A read replica has no links that could tell.
+/// Returns false if a site is known to be of no use to clients. Read replicas and witnesses cannot tell.
 fn is_up(server: &Server, member: &Member) -> bool {
     let site = &server.shards.first().site;
     if member.name == site.name().as_str() {
         return !site.is_loading();
     }
-    site.only_reads() || site.is_reachable(&member.name)
+    site.only_reads() || site.is_witness() || site.is_reachable(&member.name)
 }
 
 /// Returns 40 hexadecimal digits that all sites derive from a site's name.

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quipu_site::Role;
 use quipu_store::{DATABASES, Store, parse_integer};
 
 use crate::cluster::Ranges;
@@ -75,10 +76,12 @@ const SETTINGS: &[Setting] = &[
     fixed("databases", |_| DATABASES.to_string()),
     fixed("dbfilename", |_| NAME.to_owned()),
     fixed("dir", |server| server.global.config.data.display().to_string()),
+    fixed("failover", |server| yes_or_no(server.global.config.failover.elects)),
+    fixed("failover-after", |server| server.global.config.failover.after.to_string()),
     setting("latency-monitor-threshold", |server| server.global.latency.threshold().to_string(), |server, value| {
         number(value, 0).map(|millis| server.global.latency.set_threshold(millis))
     }),
-    setting("latency-tracking", |server| if server.command_stats.durations.are_kept { "yes" } else { "no" }.to_owned(), |server, value| {
+    setting("latency-tracking", |server| yes_or_no(server.command_stats.durations.are_kept), |server, value| {
         switch(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SWITCH)
     }),
     setting("latency-tracking-info-percentiles", |server| spaced(&server.command_stats.durations.shown), |server, value| {
@@ -137,7 +140,7 @@ const SETTINGS: &[Setting] = &[
         let is_valid = server.global.broker.events_mut().set(value);
         is_valid.then(|| server.apply_event_filter()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
     }),
-    setting("notify-remote-writes", |server| if server.global.broker.events().has_remote_writes() { "yes" } else { "no" }.to_owned(), |server, value| {
+    setting("notify-remote-writes", |server| yes_or_no(server.global.broker.events().has_remote_writes()), |server, value| {
         server.global.broker.events_mut().set_remote_writes(switch(value).ok_or(SWITCH)?);
         server.apply_event_filter();
         Ok(())
@@ -200,7 +203,7 @@ const SETTINGS: &[Setting] = &[
         value.clone_into(&mut server.global.config.tls.protocols);
         Ok(())
     }),
-    setting("tls-replication", |server| if server.global.config.tls.replication { "yes" } else { "no" }.to_owned(), |server, value| {
+    setting("tls-replication", |server| yes_or_no(server.global.config.tls.replication), |server, value| {
         switch(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SWITCH)
     }),
     setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
@@ -208,6 +211,8 @@ const SETTINGS: &[Setting] = &[
     }),
     fixed("unixsocket", |server| shown(server.global.config.unix_socket.as_ref().map(|socket| &socket.path))),
     fixed("unixsocketperm", |server| format!("{:o}", server.global.config.unix_socket.as_ref().and_then(|socket| socket.mode).unwrap_or(0))),
+    fixed("vote", |server| yes_or_no(server.global.config.role() != Role::NonVoter)),
+    fixed("witness", |server| yes_or_no(server.global.config.is_witness())),
 ];
 
 /// Redis's settings that have no effect here, with defaults. Changes are stored, as tools read them back.
@@ -324,6 +329,10 @@ fn set_counting<const AT: usize>(server: &mut Server, value: &str) -> Result<(),
 
 fn switch(value: &str) -> Option<bool> {
     ["no", "yes"].iter().position(|word| value.eq_ignore_ascii_case(word)).map(|at| at == 1)
+}
+
+fn yes_or_no(is_on: bool) -> String {
+    if is_on { "yes" } else { "no" }.to_owned()
 }
 
 fn spaced(values: &[impl ToString]) -> String {

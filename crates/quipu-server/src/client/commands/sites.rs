@@ -1,10 +1,10 @@
 //! Commands about the sites of the cluster.
 
-use quipu_crdt::wire;
-use quipu_site::Site;
-use quipu_store::{Output, flag, move_home};
+use quipu_crdt::{NodeName, wire};
+use quipu_site::{ElectionStatus, Site};
+use quipu_store::{ELECTED, Output, flag, move_home};
 
-use super::{Response, Result, array, integer, text, timeout};
+use super::{Response, Result, array, integer, is, text, timeout};
 use crate::acl::Occasion;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
@@ -15,6 +15,9 @@ use crate::server::Server;
 
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
+
+const NO_MAJORITY: &str = "ERR this site is a voter, whose removal needs a leader: restart a majority of the \
+    voters, or run `quipu home SITE --force` first";
 
 /// Lists the name, address and state of each site, for each shard.
 pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
@@ -38,6 +41,11 @@ pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _:
 pub(super) fn forget(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
         shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
+        let name = NodeName::new(&text(args[0]));
+        let is_voter = |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
+        if shard.site.election().is_some_and(is_voter) && !shard.site.is_reachable(ELECTED) {
+            return Err(NO_MAJORITY.into());
+        }
         let was_member = shard.site.forget(&text(args[0])).map_err(|error| format!("ERR {error}"))?;
         shard.request_commit();
         Ok(usize::from(was_member))
@@ -118,7 +126,8 @@ pub(crate) fn move_home_unlogged(
 ) -> bool {
     let Routed { command, args, .. } = call;
     let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
-    if !is_move || !error.starts_with("MISCONF the write-ahead log") {
+    // An election begins only with a move that is on disk.
+    if !is_move || is(args[2], "auto") || !error.starts_with("MISCONF the write-ahead log") {
         return false;
     }
     if let Some(denial) = server.deny(session.client(), command, args, Occasion::Sent) {

@@ -96,6 +96,7 @@ impl Session {
     #[cold]
     fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
         server.command_stats.refuse(command);
+        self.forwarding.end_tour();
         if command.has(flag::RUNS_QUEUE) {
             self.end_transaction(&mut server.shards);
             let error = error.strip_prefix("ERR ").unwrap_or(error);

@@ -7,10 +7,11 @@
 //! - travels with them, if it is local but a later one in the input belongs to that home;
 //! - waits for their results otherwise.
 
-use quipu_site::{Place, SEVERAL, Task};
+use quipu_site::{Place, SEVERAL, Task, TopicKind};
 use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, is_stateless, run_script_command};
 use quipu_store::{
-    CommandSpec, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag, play, split_replies,
+    CommandSpec, ELECTED, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag, play,
+    split_replies,
 };
 use serde_bytes::ByteBuf;
 
@@ -71,6 +72,32 @@ pub(super) struct Forwarding {
     has_left: bool,
     /// True once elements were put back for that client. Later replies would take the place of theirs.
     is_muted: bool,
+    /// The progress of a command that [visits several homes](Session::run_at_each_home).
+    tour: Option<Tour>,
+}
+
+/// A command that runs in one range after the other.
+#[derive(Default)]
+struct Tour {
+    /// The first range in which it has not run.
+    next: u16,
+    /// The encoded reply: the first error, or else the first reply.
+    reply: Vec<u8>,
+}
+
+impl Tour {
+    fn note(&mut self, reply: Vec<u8>) {
+        if self.reply.is_empty() || reply.starts_with(b"-") && !self.reply.starts_with(b"-") {
+            self.reply = reply;
+        }
+    }
+}
+
+impl Forwarding {
+    /// Forgets the ranges in which a command has run, because it is refused now.
+    pub(super) fn end_tour(&mut self) {
+        self.tour = None;
+    }
 }
 
 impl Session {
@@ -168,6 +195,9 @@ impl Session {
         let Some(shard) = server.shards.get(range).filter(|_| !is_queued && command.takes(args.len())) else {
             return Ok(None);
         };
+        if command.has(flag::PUBSUB) && awaits_leader(shard, command, args) {
+            return Err(Stop::Retry(range));
+        }
         let is_special = !command.is_store()
             || command.blocking.is_some()
             || server.shards.has_several()
@@ -366,6 +396,58 @@ impl Session {
         self.forward(server, call).map(|()| true)
     }
 
+    /// Returns true if the running command has been at the homes of some ranges, and continues now.
+    pub(in crate::client) const fn is_touring(&self) -> bool {
+        self.forwarding.tour.is_some()
+    }
+
+    /// Runs a command at the home of each range. It stops for each result, and is then called again.
+    ///
+    /// A change of the functions runs only in the first range, from which the server copies it to the others.
+    pub(in crate::client) fn run_at_each_home(
+        &mut self,
+        server: &mut Server,
+        call: Routed<'_>,
+    ) -> Result<()> {
+        let Routed { command, args, .. } = call;
+        if self.transaction.is_running() {
+            return Err("ERR this command runs at the homes of the ranges: call it without MULTI".into());
+        }
+        let mut tour = self.forwarding.tour.take().unwrap_or_default();
+        let mut ranges = server.shards.ranges();
+        ranges.retain(|range| *range >= tour.next);
+        for range in ranges {
+            let (shard, global) = self.use_shard(server, range)?;
+            let place = if command.is_store() {
+                self.place(shard, command, args)
+            } else {
+                shard.refusal(&global.config, true, command.grows).map_or(Ok(()), Err)?;
+                shard.site.place_of(b"", Mode::Decisions)
+            };
+            self.destination = destination_of(place, shard);
+            tour.next = if command.is_store() { range + 1 } else { u16::MAX };
+            let start = self.out.bytes.len();
+            if self.destination.is_none() {
+                self.run(server, Routed { range, ..call });
+            } else if let Err(error) = self.open_batch(server, range, None) {
+                self.out.error(&error);
+            } else {
+                self.forwarded.push(command, to_owned(args));
+                self.forwarded.reserve(Slot::Tour);
+                self.forwarding.tour = Some(tour);
+                self.stop = Some(Stop::Drain);
+                return Ok(());
+            }
+            tour.note(self.out.bytes.split_off(start));
+            if !command.is_store() {
+                break;
+            }
+        }
+        server.merge_shared();
+        self.out.bytes.extend(tour.reply);
+        Ok(())
+    }
+
     /// Sends a transaction to its destination. Commands about the connection or this server stay here.
     pub(in crate::client) fn forward_transaction(
         &mut self,
@@ -526,6 +608,14 @@ impl Session {
                     self.forwarding.barrier = Some(result.map(|_| ()).map_err(str::to_owned));
                     continue;
                 }
+                Slot::Tour => {
+                    match replies.next() {
+                        Some(reply) => play(reply, &mut self.out),
+                        None => self.out.error(error),
+                    }
+                    self.forwarding.tour.get_or_insert_default().note(self.out.bytes.split_off(begin));
+                    continue;
+                }
                 Slot::Deferred(bytes) => {
                     self.out.bytes.extend(bytes);
                     continue;
@@ -592,6 +682,18 @@ fn destination_of(place: Place, shard: &Shard) -> Option<Destination> {
         Place::Home { key, .. } => Some(Destination::Home(key)),
         Place::Several => Some(Destination::Nowhere(SEVERAL.to_owned())),
     }
+}
+
+/// Returns true for a subscription that an elected home must confirm, while its voters elect a leader.
+fn awaits_leader(shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
+    let kind = match command.name {
+        "subscribe" => TopicKind::Channel,
+        "psubscribe" => TopicKind::Pattern,
+        "ssubscribe" => TopicKind::ShardChannel,
+        _ => return false,
+    };
+    let is_elected = |name: &&[u8]| shard.site.homes_of_topic(kind, name).required == Some(ELECTED.into());
+    shard.is_electing() && args[1..].iter().any(is_elected)
 }
 
 /// Returns true for a command that changes the functions. Several ranges have no common home for it.

@@ -68,6 +68,8 @@ pub(super) enum Slot {
     Transaction { steps: Vec<Step>, is_muted: bool },
     /// No reply: the next command has only waited for a round trip.
     Barrier,
+    /// No reply yet: the command continues in the next range.
+    Tour,
     /// Encoded replies of this site.
     Deferred(Vec<u8>),
 }
@@ -236,7 +238,7 @@ impl Slot {
         match self {
             Self::Command { command, .. } => command.has(flag::CONFIGURES),
             Self::Transaction { steps, .. } => steps.iter().any(|step| !matches!(step, Step::Home)),
-            Self::Barrier => true,
+            Self::Barrier | Self::Tour => true,
             Self::Deferred(_) => false,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::report::Severity::{Note, Unknown, Warning};
-use super::report::{Finding, size};
+use super::report::{Finding, shell_word, size};
 use super::survey::{SiteStatus, Survey};
 
 /// The replication lag from which a linked site counts as behind, in bytes.
@@ -12,9 +12,13 @@ const MAX_LAG: u64 = 10_000_000;
 /// The difference of two clocks that is reported, in milliseconds. Sites themselves tolerate ten seconds.
 const MAX_SKEW: u64 = 1000;
 
+/// The number of recent changes of the leader from which they are reported. A rolling restart causes fewer.
+const MAX_LEADER_CHANGES: u64 = 6;
+
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut findings = gaps(survey);
     findings.extend(homes(survey));
+    findings.extend([fixed_home(survey), unstable_leader(survey)].into_iter().flatten());
     findings.extend(missing_links(survey));
     findings.extend(skew(survey));
     for site in &survey.sites {
@@ -63,6 +67,25 @@ fn homes(survey: &Survey) -> Vec<Finding> {
         Finding::new(Warning, "home", problem.to_owned(), &format!("Reported by {}.", sites.join(", ")))
     };
     problems.into_iter().map(finding).collect()
+}
+
+/// Reports a cluster that has enough sites for an elected home, and a fixed one.
+fn fixed_home(survey: &Survey) -> Option<Finding> {
+    let site = survey.sites.iter().find(|site| site.is_set("home_electable"))?;
+    let detail = "If it crashes, locks, pops and scripts fail until it restarts or an operator moves it. An \
+                  elected home fails over by itself, for a round trip and an fsync in each decision:";
+    let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
+    finding.command = Some(format!("quipu home --auto --server {}", shell_word(&site.address)));
+    Some(finding)
+}
+
+/// Reports frequent elections.
+fn unstable_leader(survey: &Survey) -> Option<Finding> {
+    let changes = survey.sites.iter().map(|site| site.number("home_recent_leader_changes")).max()?;
+    let summary = format!("the leader has changed {changes} times in 15 minutes");
+    let detail = "Decisions pause during each election. Look for a slow disk, a busy server or a failing link, \
+                  and raise --failover-after at all sites if such delays are normal.";
+    (changes >= MAX_LEADER_CHANGES).then(|| Finding::new(Warning, "failover", summary, detail))
 }
 
 /// Reports each member to which some site has no link.

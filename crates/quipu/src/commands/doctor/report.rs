@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::survey::{SiteStatus, Survey};
+use crate::commands::sites::election::Election;
 use crate::terminal::{Paint, text_width};
 
 /// The importance of a finding.
@@ -112,12 +113,16 @@ impl<'a> Report<'a> {
         json!({
             "ok": self.exit_code() == 0,
             "sites": answered.chain(silent).collect::<Vec<_>>(),
+            "elections": self.survey.elections().iter().map(Election::json).collect::<Vec<_>>(),
             "findings": self.findings.iter().map(Finding::json).collect::<Vec<_>>(),
         })
     }
 
     pub(super) fn text(&self) -> String {
         let mut parts = vec![self.table()];
+        let elections = self.survey.elections();
+        let lines: Vec<_> = elections.iter().map(|election| printable(&election.text())).collect();
+        parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
         parts.extend(self.findings.iter().map(|finding| finding.lines().join("\n")));
         let [warnings, unknown, notes] = Severity::ALL.map(|severity| {
             self.findings.iter().filter(|finding| finding.severity == severity).count() as u64

@@ -97,9 +97,10 @@ fn evicted_locks(survey: &Survey) -> Option<Finding> {
 
 /// Reports sites that evict keys while others have more memory or no eviction policy.
 fn unequal_memory(survey: &Survey) -> Option<Finding> {
-    // Read replicas evict nothing, and servers of different ranges have different data.
-    let is_comparable =
-        |site: &&SiteStatus| !site.is_set("slave_read_only") && !site.is_set("cluster_enabled");
+    // Read replicas and witnesses evict nothing, and servers of different ranges have different data.
+    let is_comparable = |site: &&SiteStatus| {
+        !site.is_set("slave_read_only") && !site.is_witness() && !site.is_set("cluster_enabled")
+    };
     let sites = survey.names(|site| {
         let keeps_more =
             |other: &SiteStatus| !evicts(other) || other.number("maxmemory") > site.number("maxmemory");

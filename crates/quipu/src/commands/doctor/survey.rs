@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use quipu_server::{Mode, RaceKind};
 
 use crate::commands::connection::Access;
+use crate::commands::sites::election::Election;
 use crate::exit::Exit;
 use crate::terminal::present;
 
@@ -90,6 +91,11 @@ impl Survey {
         Ok(survey)
     }
 
+    /// Returns the elections as the first site sees them.
+    pub(super) fn elections(&self) -> Vec<Election> {
+        self.sites.first().map(SiteStatus::elections).unwrap_or_default()
+    }
+
     /// Returns the names of the sites that pass a test as a list in prose, or `None` if there is none.
     pub(super) fn names(&self, test: impl Fn(&SiteStatus) -> bool) -> Option<String> {
         let names: Vec<_> = self.sites.iter().filter(|site| test(site)).map(SiteStatus::name).collect();
@@ -140,6 +146,10 @@ impl SiteStatus {
         }
         let time = site.number("server_time_usec") / 1000;
         site.clock = (time > 0).then(|| time.saturating_sub(received)..=time.saturating_sub(sent));
+        if site.is_witness() {
+            // It has no keys, and so neither members, modes nor races.
+            return Ok(site);
+        }
         let members = site.call(access, &["QUIPU.MEMBERS"])?;
         for [name, address, state] in members.as_chunks().0 {
             if state != "this site" {
@@ -200,6 +210,15 @@ impl SiteStatus {
 
     pub(super) fn is_set(&self, field: &str) -> bool {
         self.text(field) == "1"
+    }
+
+    pub(super) fn is_witness(&self) -> bool {
+        self.text("site_role") == "witness"
+    }
+
+    /// Returns the site's view of the elected home, in each range that has one.
+    pub(super) fn elections(&self) -> Vec<Election> {
+        Election::parse(&self.info.iter().map(|(name, value)| (&**name, &**value)).collect::<Vec<_>>())
     }
 
     /// Returns the site's view of the other members.

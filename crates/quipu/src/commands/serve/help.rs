@@ -2,6 +2,7 @@
 
 pub(super) const NETWORK: &str = "Network";
 pub(super) const REPLICATION: &str = "Replication";
+pub(super) const FAILOVER: &str = "Automatic failover";
 pub(super) const SHARDING: &str = "Sharding";
 pub(super) const STORAGE: &str = "Storage";
 pub(super) const LIMITS: &str = "Limits";
@@ -14,7 +15,9 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quipu serve
   quipu serve /etc/redis/redis.conf --dir /var/lib/quipu
+  quipu serve --site paris --failover
   quipu serve --site tokyo --port 7002 --data ./tokyo --peer 127.0.0.1:6379
+  quipu serve --site rome --port 7003 --data ./rome --peer 127.0.0.1:6379 --witness
   quipu serve --site oslo --shared-log nats://127.0.0.1:4222
   quipu serve --data ./backup --port 7009 --alone
   quipu serve --bind 0.0.0.0 --requirepass PASSWORD --secret SECRET --fsync always

@@ -35,7 +35,9 @@ impl Introduction {
                 "--peer"
             },
             login: if config.password.is_some() { " -a PASSWORD" } else { "" },
-            example: if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
+            example: if config.is_witness() {
+                "INFO replication"
+            } else if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
                 "GET likes:42"
             } else if config.ranges.is_some() {
                 "-c INCR likes:42"

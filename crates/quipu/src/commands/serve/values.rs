@@ -5,7 +5,7 @@ use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use quipu_server::{Location, Mode, ServerUrl, prefix_of, size};
+use quipu_server::{ELECTED, Location, Mode, ServerUrl, prefix_of, size};
 
 /// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
 /// if they have no value.
@@ -48,6 +48,9 @@ impl FromStr for SiteName {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.contains(char::is_control) {
             return Err("a site name must not contain line breaks, tabs or other control characters");
+        }
+        if text == ELECTED {
+            return Err("this name is reserved for the elected home: choose another one");
         }
         Ok(Self(text.to_owned()))
     }

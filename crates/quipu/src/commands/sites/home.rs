@@ -1,40 +1,59 @@
 //! `quipu home`: which site is the home, and which commands run there.
 
+use std::io;
 use std::process::ExitCode;
 
 use clap::Args;
 use quipu_server::{Mode, Preset, prefix_of, presets};
 use serde_json::json;
 
+use super::election::{Election, elections, wait_for_elections};
 use crate::commands::connection::Access;
 use crate::exit::Exit;
 use crate::terminal::{complain, say};
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu home                                  Show the home and the modes
-  quipu home tokyo                            Move the home to tokyo
+  quipu home                                  Show the home, its voters and the modes
+  quipu home --auto                           Elect the home, and replace it if it fails
+  quipu home tokyo                            Move the home to tokyo; an elected one hands over to it
+  quipu home tokyo --fixed                    End elections, and keep the home at tokyo
+  quipu home tokyo --force                    Take over from a lost home, or without a majority of the voters
   quipu home --for celery,sidekiq,django      Set the modes that these packages need
   quipu home --mode strong                    Behave as one Redis
   quipu home --prefix cart: --mode local      ... except for carts, which never wait for another site
-  quipu home tokyo --prefix ids:              Run all commands on these keys at tokyo";
+  quipu home tokyo --prefix ids:              Run all commands on these keys at tokyo
+  quipu home --auto --prefix ids:             Run all commands on these keys at the elected home";
+
+/// The name of the elected home in `QUIPU.HOME`.
+const AUTO: &str = "AUTO";
 
 /// The time for which the command waits until the linked sites have a change, in milliseconds.
 const WAIT: &str = "5000";
 
-/// Show or move the home (the leader), and choose which commands run there.
+/// Show, move or elect the home (the leader), and choose which commands run there.
 ///
 /// The home is the leader for commands that need a single decision, such as locks, pops and scripts. It is one of the
-/// sites (replicas that accept writes), and does not fail over automatically.
+/// sites (replicas that accept writes). A fixed home moves only by command or by a clean stop. An elected
+/// home fails over automatically.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct HomeCommand {
     /// Name of the site that becomes the home
     site: Option<String>,
-    /// Take over from an unreachable home. Its latest decisions may be made twice, such as granting a lock
+    /// Elect the home by majority; needs three sites, or two and a witness. Decisions then take a round trip
+    /// and an fsync
+    #[arg(long, conflicts_with_all = ["fixed", "force"])]
+    auto: bool,
+    /// Make SITE a fixed home, without elections and failover
+    #[arg(long, requires = "site")]
+    fixed: bool,
+    /// Take over from an unreachable home, as a fixed one. Its latest decisions may be made twice, such as
+    /// granting a lock
     #[arg(long, requires = "site")]
     force: bool,
-    /// Apply SITE or --mode only to keys and channels with this prefix; repeatable [default: all keys]
+    /// Apply SITE, --auto or --mode only to keys and channels with this prefix; repeatable [default: all keys]
     #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
     prefix: Vec<String>,
     /// Commands that run at the home: local (none), decisions (locks, pops, scripts) or strong (all, as on one Redis);
@@ -42,7 +61,7 @@ pub struct HomeCommand {
     #[arg(long, value_name = "MODE", ignore_case = true, value_parser = ["local", "decisions", "strong", "remove"])]
     mode: Option<String>,
     /// Set the modes that these packages need; `--for list` shows all packages with their prefixes
-    #[arg(long = "for", value_name = "PACKAGES", value_delimiter = ',', num_args = 1.., conflicts_with_all = ["site", "prefix", "mode"])]
+    #[arg(long = "for", value_name = "PACKAGES", value_delimiter = ',', num_args = 1.., conflicts_with_all = ["site", "auto", "prefix", "mode"])]
     packages: Vec<String>,
     /// Print the resulting homes and modes as JSON
     #[arg(long)]
@@ -57,9 +76,9 @@ impl HomeCommand {
             self.list_presets();
             return Ok(ExitCode::SUCCESS);
         }
-        if !self.prefix.is_empty() && self.site.is_none() && self.mode.is_none() {
+        if !self.prefix.is_empty() && self.site.is_none() && self.mode.is_none() && !self.auto {
             return Err(Exit::usage(
-                "--prefix needs a change: add --mode local, decisions or strong, or the name of a site",
+                "--prefix needs a change: add --mode local, decisions or strong, --auto, or the name of a site",
             ));
         }
         let chosen = chosen_presets(&self.packages)?;
@@ -71,18 +90,7 @@ impl HomeCommand {
                 complain(format!("`{name}` is one prefix: repeat --prefix for several"));
             }
             let keys = if name.is_empty() { "all other keys".to_owned() } else { format!("{name}*") };
-            if let Some(site) = &self.site {
-                self.move_home(if name.is_empty() { "*" } else { &name }, site)?;
-                changes.push(if site.eq_ignore_ascii_case("none") {
-                    format!("{keys}: no home, so every site decides alone")
-                } else if site.eq_ignore_ascii_case("remove") && !name.is_empty() {
-                    format!("the home of {keys} is removed")
-                } else if name.is_empty() {
-                    format!("{site} is the home")
-                } else {
-                    format!("{site} is the home of {keys}")
-                });
-            }
+            changes.extend(self.change_home(if name.is_empty() { "*" } else { &name }, &keys)?);
             if let Some(mode) = self.mode.as_deref().map(str::to_ascii_lowercase) {
                 self.set_modes(&[(prefix, &mode)])?;
                 changes.push(if mode == "remove" {
@@ -104,6 +112,73 @@ impl HomeCommand {
         Ok(ExitCode::SUCCESS)
     }
 
+    /// Applies SITE and `--auto` to a prefix, which `keys` describes. Returns the lines of the report.
+    fn change_home(&self, prefix: &str, keys: &str) -> Result<Vec<String>, Exit> {
+        let of_keys = if prefix == "*" { String::new() } else { format!(" of {keys}") };
+        let is = |word| self.site.as_ref().is_some_and(|site| site.eq_ignore_ascii_case(word));
+        let mut report = Vec::new();
+        if self.auto {
+            let elections = self.elect(prefix)?;
+            report.push(format!("the home{of_keys} is elected"));
+            report.extend(elections.iter().filter(|_| self.site.is_none()).map(Election::text));
+        }
+        let Some(site) = &self.site else { return Ok(report) };
+        if is("auto") && self.access.ask(&["QUIPU.MEMBERS"])?.iter().all(|word| word != site) {
+            return Err(Exit::usage(format!("there is no site `{site}`; did you mean --auto?")));
+        }
+        let was_elected = self.is_elected(prefix)?;
+        if was_elected && !(self.fixed || self.force || is("none") || is("remove")) {
+            report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
+            return Ok(report);
+        }
+        self.move_home(prefix, site)?;
+        report.push(if is("none") {
+            format!("{keys}: no home, so every site decides alone")
+        } else if is("remove") && prefix != "*" {
+            format!("the home of {keys} is removed")
+        } else if was_elected {
+            format!("{site} is the fixed home{of_keys}, without failover")
+        } else {
+            format!("{site} is the home{of_keys}")
+        });
+        Ok(report)
+    }
+
+    /// Returns true if a prefix has an elected home of its own.
+    fn is_elected(&self, prefix: &str) -> Result<bool, Exit> {
+        // A site that is loading refuses the list, and a move has the better message.
+        let homes = self.access.call(&["QUIPU.HOME"]).unwrap_or_default();
+        let is_listed = homes.as_chunks::<2>().0.iter().any(|[of, home]| of == prefix && home == AUTO);
+        Ok(is_listed && !elections(&self.access)?.is_empty())
+    }
+
+    /// Gives a prefix the elected home in every range, and waits until each has a leader.
+    fn elect(&self, prefix: &str) -> Result<Vec<Election>, Exit> {
+        let mut all = Vec::new();
+        for server in self.holders_of_ranges() {
+            server.call(&["QUIPU.HOME", prefix, AUTO]).map_err(|error| refusal(&server, &error, AUTO))?;
+            let has_leader = |election: &Election| election.leader.is_some();
+            for election in wait_for_elections(&server, "the voters have elected no leader", &has_leader)? {
+                // Several servers can hold a range.
+                if !all.contains(&election) {
+                    all.push(election);
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// Asks the leader to hand over to a voter, and waits until that one leads.
+    fn hand_over(&self, prefix: &str, site: &str) -> Result<Vec<Election>, Exit> {
+        let server = &self.access;
+        if elections(server)?.iter().any(|election| election.role_of(site) == "witness") {
+            return Err(Exit::usage(format!("{site} is a witness, which has no data and cannot lead")));
+        }
+        server.call(&["QUIPU.HOME", prefix, AUTO, site]).map_err(|error| refusal(server, &error, site))?;
+        let leads = |election: &Election| election.leader.as_deref() == Some(site);
+        wait_for_elections(server, &format!("{site} has not taken over"), &leads)
+    }
+
     fn move_home(&self, prefix: &str, site: &str) -> Result<(), Exit> {
         let args = ["QUIPU.HOME", prefix, site, "FORCE"];
         let args = &args[..if self.force { 4 } else { 3 }];
@@ -111,16 +186,8 @@ impl HomeCommand {
         let text = error.to_string();
         let is_silent =
             text.starts_with("TIMEOUT") || text.contains("cannot be reached") && text.starts_with("LOADING");
-        if text.contains("no site with this name") {
-            let cure = if site.parse::<Mode>().is_ok() {
-                format!("did you mean --mode {site}?")
-            } else {
-                "see `quipu members`".to_owned()
-            };
-            return Err(Exit::usage(format!("there is no site `{site}`; {cure}")));
-        }
         if !is_silent {
-            return Err(Exit::usage(self.access.problem(&error).replace("add FORCE", "add --force")));
+            return Err(refusal(&self.access, &error, site));
         }
         // A home with a full disk does not read its links, but still serves clients.
         if self.at_home()?.is_none_or(|home| home.call(args).is_err()) {
@@ -191,18 +258,28 @@ impl HomeCommand {
             .0
             .iter()
             .map(|[prefix, mode]| (prefix, mode, home_of(prefix), packages_of(prefix)));
+        let has_elected = homes.as_chunks::<2>().0.iter().any(|[_, home]| home == AUTO);
+        let elections = if has_elected { elections(&self.access)? } else { Vec::new() };
+        let election_of = |home| elections.first().filter(|_| home == Some(AUTO));
         if self.json {
-            say(json!(rows.map(|(prefix, mode, home, packages)| json!({ "prefix": prefix, "mode": mode, "home": home, "packages": packages })).collect::<Vec<_>>()).to_string());
+            let rows = rows.map(|(prefix, mode, home, packages)| {
+                let election = election_of(home);
+                json!({
+                    "prefix": prefix,
+                    "mode": mode,
+                    "home": election.map_or(home, |election| election.leader.as_deref()),
+                    "election": election.map(Election::json),
+                    "packages": packages,
+                })
+            });
+            say(json!(rows.collect::<Vec<_>>()).to_string());
         } else {
             let rows = rows.map(|(prefix, mode, home, packages)| {
-                [
-                    prefix.escape_debug().to_string(),
-                    mode.clone(),
-                    home.unwrap_or("-").to_owned(),
-                    packages.join(", "),
-                ]
+                let home = election_of(home).map_or(home.unwrap_or("-"), |_| "elected");
+                [prefix.escape_debug().to_string(), mode.clone(), home.to_owned(), packages.join(", ")]
             });
             print_table(["prefix", "mode", "home", "packages"], rows.collect());
+            elections.iter().map(Election::text).for_each(say);
         }
         Ok(())
     }
@@ -218,6 +295,20 @@ impl HomeCommand {
         };
         print_table(["package", "prefix", "mode", "reason"], presets().map(row).collect());
     }
+}
+
+/// Describes the error with which a server has refused to make `site` a home.
+fn refusal(server: &Access, error: &io::Error, site: &str) -> Exit {
+    if !error.to_string().contains("no site with this name") {
+        return Exit::usage(server.problem(error).replace("add FORCE", "add --force"));
+    }
+    Exit::usage(match site {
+        AUTO => "the home runs an older Quipu, which has no elections: upgrade all sites first".to_owned(),
+        _ if site.parse::<Mode>().is_ok() => {
+            format!("there is no site `{site}`; did you mean --mode {site}?")
+        }
+        _ => format!("there is no site `{site}`; see `quipu members`"),
+    })
 }
 
 /// Returns the entries of the packages with these names. Fails if one is unknown.

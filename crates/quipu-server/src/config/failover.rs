@@ -1,0 +1,20 @@
+//! The settings for an elected home.
+
+use quipu_site::Role;
+
+/// A site's part in automatic failover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Failover {
+    /// True if a cluster that this site founds elects its home, as soon as it has enough voters.
+    pub elects: bool,
+    /// The role that the operator has chosen. `None` votes if the data directory is durable.
+    pub role: Option<Role>,
+    /// The leader's silence after which a voter begins an election, in milliseconds.
+    pub after: u64,
+}
+
+impl Default for Failover {
+    fn default() -> Self {
+        Self { elects: false, role: None, after: 1000 }
+    }
+}

@@ -1,0 +1,171 @@
+//! The elected home of a shard, as its operator and its subscribers see it.
+
+use std::collections::VecDeque;
+
+use quipu_crdt::NodeName;
+use quipu_site::{ElectionStatus, Presence, Site, Wal};
+use quipu_store::{ELECTED, Voter, ordered};
+
+use super::global::Global;
+use crate::clock::steady;
+use crate::logging::Logger;
+use crate::storage::wal::FileWal;
+
+/// The time for which a change of the leader counts as recent, in milliseconds.
+const RECENT: u64 = 15 * 60_000;
+
+/// The time for which a home must have been fixed before the log says so, in milliseconds.
+const ADVISE_AFTER: u64 = 3000;
+
+const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exists with a fixed home: run \
+    `quipu home --auto` to elect the home, or remove the flag";
+const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it is down: for automatic \
+    failover, run `quipu home --auto`";
+const AWAITS_VOTERS: &str = "the home is fixed until there are three voters: add sites, or a --witness";
+
+/// The history of a shard's elected home, as of the latest tick.
+#[derive(Default)]
+pub(crate) struct ElectionWatch {
+    /// The latest leader that this site has known, with its term.
+    latest: Option<(NodeName, u64)>,
+    /// The leader with its term, while it is this site or linked to it.
+    linked: Option<(NodeName, u64)>,
+    /// The voters that were logged last. There are none while the home is fixed.
+    voters: Vec<Voter>,
+    /// The number of leaders since the start, and the steady times of the recent ones.
+    changes: u64,
+    recent: VecDeque<u64>,
+    /// The synced position of the WAL, and the steady time since which an fsync is due without advancing it.
+    pending_sync: Option<(u64, u64)>,
+    /// The advice about a fixed home, and the steady time since which it applies.
+    advice: Option<(&'static str, u64)>,
+}
+
+impl ElectionWatch {
+    /// Returns the current leader, or else the one before it.
+    pub(crate) fn latest_leader(&self) -> Option<NodeName> {
+        self.latest.map(|(leader, _)| leader)
+    }
+
+    /// Returns the leader, if it is this site or linked to it.
+    pub(crate) fn linked_leader(&self) -> Option<NodeName> {
+        self.linked.map(|(leader, _)| leader)
+    }
+
+    /// Returns the number of new leaders since the start, and that of the recent ones.
+    pub(crate) fn leader_changes(&self) -> (u64, usize) {
+        (self.changes, self.recent.len())
+    }
+
+    /// Returns true if the WAL cannot be written, or an fsync has taken more than `timeout` milliseconds.
+    pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
+        let (synced, now) = (wal.synced(), steady());
+        let earlier = self.pending_sync.filter(|(position, _)| *position == synced);
+        self.pending_sync = site.syncs.is_due(wal).then(|| earlier.unwrap_or((synced, now)));
+        wal.disk().has_problem() || self.pending_sync.is_some_and(|(_, since)| now - since > timeout)
+    }
+
+    /// Logs changes of the leader and of the voters, and disconnects the subscribers that depend on the leader.
+    pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
+        let status = site.election();
+        let leader = status.as_ref().and_then(|status| Some((status.leader?, status.term)));
+        let linked = leader.filter(|_| status.as_ref().is_some_and(|status| !status.is_relayed));
+        if std::mem::replace(&mut self.linked, linked).is_some_and(|earlier| Some(earlier) != linked) {
+            // The next leader may not count these subscribers, and the last messages of this one may be lost.
+            let is_elected =
+                |kind, topic: &[u8]| site.homes_of_topic(kind, topic).required == Some(ELECTED.into());
+            global.broker.channels().disconnect_topics(&is_elected);
+        }
+        if status.is_some() {
+            // An operator who ends the elections needs no advice.
+            global.has_advised = true;
+        } else if !global.has_advised {
+            global.has_advised = self.advise(site, global.config.failover.elects, logger);
+        }
+        self.log_voters(status.map(|status| status.voters).unwrap_or_default(), logger);
+        let now = steady();
+        while self.recent.pop_front_if(|time| now - *time > RECENT).is_some() {}
+        if let Some((name, term)) = leader.filter(|_| leader != self.latest) {
+            self.latest = leader;
+            self.changes += 1;
+            self.recent.push_back(now);
+            logger.notice(format!("{name} is the leader in term {term}"));
+        }
+    }
+
+    fn log_voters(&mut self, voters: Vec<Voter>, logger: &Logger) {
+        if voters.is_empty() && !self.voters.is_empty() {
+            self.latest = None;
+            logger.notice("the home is no longer elected");
+        } else if voters != self.voters {
+            logger.notice(format!("the voters are {}", names(&voters, |_| true).join(", ")));
+        }
+        self.voters = voters;
+    }
+
+    /// Logs how a fixed home can become an elected one. Returns true once it has.
+    fn advise(&mut self, site: &Site, has_flag: bool, logger: &Logger) -> bool {
+        let advice = match (site.awaits_election(), has_flag) {
+            _ if site.is_loading() || site.only_reads() => None,
+            (true, _) => Some(AWAITS_VOTERS),
+            (false, true) => Some(IGNORED_FLAG),
+            (false, false) => site.can_elect().then_some(FIXED),
+        };
+        let earlier = self.advice.filter(|(text, _)| Some(*text) == advice);
+        self.advice = advice.map(|text| earlier.unwrap_or_else(|| (text, steady())));
+        match self.advice.filter(|(_, since)| steady() - since >= ADVISE_AFTER) {
+            Some((IGNORED_FLAG, _)) => logger.warn(IGNORED_FLAG),
+            Some((text, _)) => logger.notice(text),
+            None => return false,
+        }
+        true
+    }
+}
+
+/// Returns the names of the voters that pass a test, in alphabetical order.
+pub(crate) fn names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str> {
+    let mut names: Vec<&str> =
+        voters.iter().filter(|voter| test(voter)).map(|voter| voter.name.as_str()).collect();
+    ordered::sort(&mut names);
+    names
+}
+
+/// Returns the number of voters that a site reaches, itself included.
+pub(crate) fn reachable_voters(site: &Site, status: &ElectionStatus) -> usize {
+    status.voters.iter().filter(|voter| site.presence_of(voter) == Presence::Reachable).count()
+}
+
+/// Returns the number of voters that a site reaches beyond a majority. It is negative without a majority.
+pub(crate) fn spare_voters(site: &Site, status: &ElectionStatus) -> isize {
+    reachable_voters(site, status).cast_signed() - (status.voters.len() / 2 + 1).cast_signed()
+}
+
+/// Returns the status of an elected home, and its problem.
+pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, Option<String>) {
+    let causes = [
+        (Presence::Unreachable, "cannot be reached"),
+        (Presence::Replaced, "has another data directory or --vote no, and so no vote"),
+    ];
+    let causes = causes.into_iter().filter_map(|(presence, cause)| {
+        let names = names(&status.voters, |voter| site.presence_of(voter) == presence);
+        (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
+    });
+    let causes = causes.collect::<Vec<_>>().join(", and ");
+    let spare = spare_voters(site, status);
+    if status.leader.is_some() {
+        let problem = format!("the elected home has no spare voter, because {causes}: restart or replace it");
+        // Other sites may reach more voters than this one, and a list of two voters is about to grow.
+        return ("up", (spare == 0 && !causes.is_empty()).then_some(problem));
+    }
+    let cure = if spare < 0 {
+        format!(
+            "{causes}: restart the voters, or if a majority is lost for good, run `quipu home SITE --force`"
+        )
+    } else {
+        "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
+    };
+    (
+        "no_leader",
+        Some(format!("the elected home has no leader, so locks, pops and scripts fail, and {cure}")),
+    )
+}

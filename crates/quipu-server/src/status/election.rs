@@ -1,0 +1,51 @@
+//! The numbers and names with which `INFO` and the metrics describe an elected home.
+
+use quipu_site::{ElectionStatus, Role};
+
+use crate::server::Server;
+use crate::shard::Shard;
+use crate::shard::election::{names, spare_voters};
+
+/// The elected home of one shard.
+pub(super) struct ShardElection<'a> {
+    pub(super) shard: &'a Shard,
+    /// The number of the range, if the keys are sharded.
+    pub(super) range: Option<u16>,
+    pub(super) status: ElectionStatus,
+}
+
+impl ShardElection<'_> {
+    /// Returns the leader's name, or an empty text.
+    pub(super) fn leader(&self) -> &str {
+        self.status.leader.as_ref().map_or("", |leader| leader.as_str())
+    }
+
+    pub(super) fn voters(&self) -> Vec<&str> {
+        names(&self.status.voters, |_| true)
+    }
+
+    pub(super) fn witnesses(&self) -> Vec<&str> {
+        names(&self.status.voters, |voter| voter.is_witness)
+    }
+
+    pub(super) fn spare_voters(&self) -> isize {
+        spare_voters(&self.shard.site, &self.status)
+    }
+}
+
+/// Returns the elections of all shards that have an elected home.
+pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
+    let of = |shard: &'a Shard| {
+        let range = server.ranges.as_ref().map(|_| shard.range());
+        Some(ShardElection { shard, range, status: shard.site.election()? })
+    };
+    server.shards.iter().filter_map(of).collect()
+}
+
+pub(super) const fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Voter => "voter",
+        Role::NonVoter => "non-voter",
+        Role::Witness => "witness",
+    }
+}
