@@ -10,6 +10,7 @@ x-site: &site
   stop_grace_period: 1m
   environment:
     QUIPU_PEER: paris:6379,tokyo:6379,oslo:6379
+    QUIPU_FAILOVER: "yes"
     QUIPU_METRICS: 0.0.0.0:9100
     QUIPU_REQUIREPASS: ${QUIPU_REQUIREPASS:?set the password of clients}
     QUIPU_SECRET: ${QUIPU_SECRET:?set the secret of the cluster}

@@ -70,6 +70,8 @@ spec:
             # List every replica.
             - name: QUIPU_PEER
               value: quipu-0.quipu-sites:6379,quipu-1.quipu-sites:6379,quipu-2.quipu-sites:6379
+            - name: QUIPU_FAILOVER
+              value: "yes"
             - name: QUIPU_PORT
               value: "6379"
             - name: QUIPU_METRICS

@@ -33,7 +33,7 @@ tests:
           - exp_labels: { severity: critical, job: quipu, instance: tokyo }
             exp_annotations:
               summary: tokyo does not answer
-              description: Clients of this site must use another one. If it is the home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+              description: Clients of this site must use another one. If it is a fixed home, locks, pops and scripts fail at all sites until it returns or the home is moved.
       - { eval_time: 10m, alertname: QuipuHomeUnavailable }
       - eval_time: 12m
         alertname: QuipuHomeUnavailable
@@ -179,3 +179,39 @@ tests:
               description: Concurrent writes at two sites got replies that one Redis would not give, so a job may have run twice or never. Run quipu doctor.
       - eval_time: 40m
         alertname: QuipuRaces
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_home_up{instance="oslo", site="AUTO"}', values: "1x5 0x25" }
+      - { series: 'quipu_election_has_leader{instance="oslo"}', values: "1x5 0x25" }
+      - { series: 'quipu_election_is_leader{instance="paris"}', values: "1x30" }
+      - { series: 'quipu_election_is_leader{instance="tokyo"}', values: "0x30" }
+      - { series: 'quipu_election_spare_voters{instance="paris"}', values: "1x5 0x25" }
+      - { series: 'quipu_election_spare_voters{instance="tokyo"}', values: "1x5 0x25" }
+      - { series: 'quipu_election_leader_changes_total{instance="paris", range="0"}', values: "1x10 2 3 4x18" }
+      - { series: 'quipu_election_leader_changes_total{instance="paris", range="1"}', values: "1x10 2+1x19" }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: QuipuNoLeader }
+      - eval_time: 7m
+        alertname: QuipuNoLeader
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: oslo }
+            exp_annotations:
+              summary: oslo knows no leader
+              description: Locks, pops and scripts fail at this site. The line home_problem of INFO replication names the missing voters. If a majority is lost for good, run quipu home SITE --force.
+      - { eval_time: 9m, alertname: QuipuHomeUnavailable }
+      - { eval_time: 9m, alertname: QuipuNoSpareVoter }
+      - eval_time: 12m
+        alertname: QuipuNoSpareVoter
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The leader paris has no spare voter
+              description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+      - { eval_time: 13m, alertname: QuipuFrequentElections }
+      - eval_time: 20m
+        alertname: QuipuFrequentElections
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, range: "1" }
+            exp_annotations:
+              summary: paris has seen more than 5 changes of the leader in 15 minutes
+              description: Decisions pause during each election. Look for a slow disk, a busy server or a failing link, and raise --failover-after if such delays are normal.

@@ -8,9 +8,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: Clients of this site must use another one. If it is the home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+          description: Clients of this site must use another one. If it is a fixed home, locks, pops and scripts fail at all sites until it returns or the home is moved.
       - alert: QuipuHomeUnavailable
-        expr: quipu_home_up == 0
+        expr: quipu_home_up{site!="AUTO"} == 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -23,6 +23,26 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.instance }} has no home"
           description: Every site grants locks and pops elements on its own. Run quipu home SITE with the name of a site.
+      - alert: QuipuNoLeader
+        expr: quipu_election_has_leader == 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader"
+          description: Locks, pops and scripts fail at this site. The line home_problem of INFO replication names the missing voters. If a majority is lost for good, run quipu home SITE --force.
+      - alert: QuipuNoSpareVoter
+        expr: quipu_election_spare_voters == 0 and quipu_election_is_leader == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader {{ $labels.instance }} has no spare voter"
+          description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+      - alert: QuipuFrequentElections
+        expr: increase(quipu_election_leader_changes_total[15m]) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has seen more than 5 changes of the leader in 15 minutes"
+          description: Decisions pause during each election. Look for a slow disk, a busy server or a failing link, and raise --failover-after if such delays are normal.
       - alert: QuipuNotReady
         expr: quipu_ready == 0
         for: 10m

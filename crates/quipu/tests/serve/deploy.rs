@@ -54,7 +54,9 @@ impl Template {
             .lines()
             .filter_map(|line| line.trim().split_once(": "))
             .filter(|(name, _)| name.starts_with("QUIPU_"));
-        let own = own.map(|(name, value)| (name, if value.starts_with("${") { "sesame" } else { value }));
+        let own = own.map(|(name, value)| {
+            (name, if value.starts_with("${") { "sesame" } else { value.trim_matches('"') })
+        });
         let variables = [image_variables(), pairs(own)].concat();
         let hosts =
             after(text.split("\nvolumes:").nth(1).unwrap(), "").filter_map(|line| line.strip_suffix(':'));
@@ -142,7 +144,7 @@ impl Template {
         client
     }
 
-    /// Starts the sites in an order, and checks that they form one cluster with one home.
+    /// Starts the sites in an order, and checks that they form one cluster with an elected home.
     fn form_cluster(&self, order: [usize; 3]) -> Vec<Process> {
         let mut sites = Vec::from([order[0], order[1]].map(|at| self.start(at)));
         assert!(!self.is_ready(order[0]));
@@ -151,6 +153,7 @@ impl Template {
             self.client(at).until("INCR count", |reply| reply.starts_with(':'));
             wait_for("the probes", || self.is_ready(at).then_some(()));
         }
+        self.client(0).until("INFO replication", |info| info.contains("home_spare_voters:1"));
         let locks = (0..3).map(|at| {
             self.client(at).until("GET count", |reply| reply == "\"3\"");
             self.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-'))

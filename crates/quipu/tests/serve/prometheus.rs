@@ -64,8 +64,8 @@ impl Drop for Prometheus {
 #[ignore = "needs Prometheus"]
 fn every_panel_of_the_dashboard_shows_something() {
     let program = tool("prometheus");
-    let paris = Site::start("paris", "--maxmemory 1gb");
-    let tokyo = Site::join("tokyo", &paris);
+    let paris = Site::start("paris", "--maxmemory 1gb --failover");
+    let (tokyo, _oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
     let prometheus = Prometheus::start(&program, &[&paris, &tokyo]);
     let dashboard = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
