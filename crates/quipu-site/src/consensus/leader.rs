@@ -132,7 +132,7 @@ impl Raft {
     }
 
     /// Ends this site's leadership, if it has one. Its open entries stay, and the next leader may commit them.
-    pub(super) fn resign(&mut self, host: &mut dyn RaftHost) {
+    pub(crate) fn resign(&mut self, host: &mut dyn RaftHost) {
         if self.leadership.take().is_some() {
             self.elections.note_resignation(self.uptime.now());
             self.reset_election_timer(self.options.timeout, host);

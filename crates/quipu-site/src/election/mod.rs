@@ -374,7 +374,7 @@ impl Joined {
         self.note_applied(host);
         self.raft.poll(host);
         while let Some(entry) = self.raft.next_committed() {
-            // A voter has decoded the frame before accepting it. Other sites would send a valid one.
+            // If this copy is damaged, another site sends the frame.
             _ = host.cx.learn(entry.frame.clone());
             if !self.note_applied(host) {
                 break;
@@ -384,7 +384,11 @@ impl Joined {
             leader.resign(host.cx.store);
         }
         if self.raft.is_leader() && self.leader.is_none() {
-            self.leader = Leader::new(&mut self.raft, host).ok();
+            match Leader::new(&mut self.raft, host) {
+                Ok(leader) => self.leader = Some(leader),
+                // Another voter may have an intact copy of the open entries.
+                Err(_) => self.raft.resign(host),
+            }
         }
         self.applied != before
     }
