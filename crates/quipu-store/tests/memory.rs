@@ -2,10 +2,11 @@
 
 use std::alloc::System;
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use cap::Cap;
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, FORMAT, Replies, Store, execute};
+use quipu_store::{CommandSpec, Cursor, Database, ELECTED, FORMAT, Replies, Store, draft, execute};
 
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
@@ -178,5 +179,51 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
             chunks += 1;
         }
         assert!(chunks > MEMBERS / 200, "{command}: {chunks} chunks");
+    }
+}
+
+/// With `QUIPU_ELEMENTS=200000`, `--release` and `--nocapture`, this prints the numbers of the design page.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the times are only printed")]
+fn a_draft_holds_one_copy_of_a_large_key_until_it_is_idle() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let elements = std::env::var("QUIPU_ELEMENTS").map_or(5000, |text| text.parse().unwrap());
+    for (fill, decision) in [
+        ("RPUSH key element-#", "LPOP key"),
+        ("SADD key element-#", "SPOP key"),
+        ("HSET key element-# value-#", "HSETNX key field value"),
+        ("ZADD key # element-#", "ZPOPMIN key"),
+        ("XADD key * field element-#", "XGROUP CREATE key group 0"),
+        ("APPEND key element-#", "GETEX key EX 1000"),
+    ] {
+        let mut source = empty_store();
+        let empty = ALLOCATOR.allocated();
+        for number in 0..elements {
+            let line = fill.replace('#', &number.to_string());
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            execute(&mut source, Database::STORED, &args, &mut Replies::default());
+            source.take_frames().for_each(drop);
+        }
+        let original = ALLOCATOR.allocated() - empty;
+        let mut draft = draft::new(&mut source, ReplicaId::new(NodeName::new(ELECTED), 1), &[], 7).unwrap();
+        let args: Vec<&[u8]> = decision.split(' ').map(str::as_bytes).collect();
+        let command = CommandSpec::find(&args).unwrap();
+        let (before, begin) = (ALLOCATOR.allocated(), Instant::now());
+        draft::run(&mut draft, &mut source, Database::STORED, command, &args[1..], &mut Replies::default());
+        let (time, copy) = (begin.elapsed(), ALLOCATOR.allocated() - before);
+        println!("{decision}: {time:.1?} and {} KB for a key of {} KB", copy >> 10, original >> 10);
+        for frame in draft.take_frames() {
+            source.receive(&frame.bytes).unwrap();
+        }
+        for now in [0, 10_000] {
+            draft::trim(&mut draft, &mut source, now);
+        }
+        drop(source.keys.take_lazy_free());
+        // The race detector's cache and the first cells have a fixed size.
+        let [copy, left] = [copy, ALLOCATOR.allocated() - before].map(|bytes| bytes.saturating_sub(80 << 10));
+        assert!(
+            copy < original + original / 10 && left < original / 10,
+            "{decision}: {copy} and {left} of {original} bytes"
+        );
     }
 }

@@ -23,13 +23,13 @@ use crate::command::CommandSpec;
 use crate::database::Database;
 use crate::execute;
 use crate::generic::{databases, sort};
-use crate::keyspace::NEVER;
+use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
 pub use crate::store::draft::{end, enter, has_news, leave, load, memory, new, open_frames, trim};
 use crate::store::draft::{holds, load_swapped};
-use crate::types::{Fields, Stream};
+use crate::types::{Fields, Kind, Stream};
 
 /// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys.
 pub fn run(
@@ -73,14 +73,18 @@ fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: 
     if matches!(command.name, "object|idletime" | "object|freq") && draft.has(name) && source.has(name) {
         return true;
     }
-    let depends_on_time = || {
-        source.keys.content(name).is_some_and(|content| {
-            content.expiry() != NEVER
-                || content.part().is_some_and(Fields::has_expiries)
-                || content.part().is_some_and(|stream: &Stream| stream.count_consumers() > 0)
-        })
-    };
-    !holds(source, name) && (draft.now() == source.now() || !depends_on_time())
+    !holds(source, name) && (draft.now() == source.now() || source.keys.content(name).is_none_or(is_timeless))
+}
+
+/// Returns true if no reply about some content depends on the clock.
+fn is_timeless(content: Content<'_>) -> bool {
+    content.expiry() == NEVER
+        && !content.part().is_some_and(Fields::has_expiries)
+        && match content.kind() {
+            Some(Kind::Stream) => content.part().is_some_and(|stream: &Stream| stream.count_consumers() == 0),
+            Some(Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll) => true,
+            _ => false,
+        }
 }
 
 /// Loads the keys that a command uses without declaring them.

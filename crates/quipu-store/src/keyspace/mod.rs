@@ -561,6 +561,12 @@ impl Keyspace {
     /// Forgets the content of a key without a change, and frees it later if it is large.
     pub(crate) fn discard(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
+        if let Some((_, Content::Object(object))) = self.at(cell)
+            && let Some(expiry) = plain::expiry_of(object)
+        {
+            self.recount(cell, place_of(key), (object.kind().is_some(), expiry), (false, NEVER));
+            return self.remove(cell);
+        }
         let mut lazy_free = self.take_lazy_free();
         self.change(cell, &mut |object| std::mem::take(object).parts.remove_large(&mut lazy_free));
         self.lazy_free = lazy_free;

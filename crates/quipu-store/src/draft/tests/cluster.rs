@@ -1,9 +1,10 @@
 //! Three stores with an elected home, in which a test decides what is delivered and committed.
 
-use quipu_crdt::{NodeName, ReplicaId};
+use quipu_crdt::text::Offset;
+use quipu_crdt::{NodeName, ReplicaId, Text, wire};
 
 use crate::store::chain::continue_chain;
-use crate::testing::{frames_of, ok, restored, say, store_at};
+use crate::testing::{frames_of, id, ok, restored, say, store_at};
 use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
 
 pub(super) const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
@@ -184,10 +185,15 @@ impl Cluster {
     }
 }
 
-/// Splits a command at its spaces. An underscore in a script stands for a space.
+/// Splits a command at its spaces. An underscore in a script stands for a space, and `text:NAME` for the delta
+/// with which a client of that name writes it into a text.
 pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
-    let word = |word: &str| if word.contains('(') { word.replace('_', " ") } else { word.to_owned() };
-    line.split(' ').map(|text| word(text).into_bytes()).collect()
+    let word = |word: &str| match word.strip_prefix("text:") {
+        Some(name) => wire::encode(&Text::default().insert(id(name, 1), Offset::Chars(0), name).unwrap()),
+        None if word.contains('(') => word.replace('_', " ").into(),
+        None => word.into(),
+    };
+    line.split(' ').map(word).collect()
 }
 
 /// Runs a command in a draft that was entered.

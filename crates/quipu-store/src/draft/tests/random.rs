@@ -28,8 +28,9 @@ struct Workload {
 impl Workload {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
-        let all = "knshlzxpg";
-        let kinds: Vec<char> = all.chars().cycle().skip(rng.usize(..9)).take(rng.usize(1..=4)).collect();
+        let all = "knshlzxpge";
+        let kinds: Vec<char> =
+            all.chars().cycle().skip(rng.usize(..all.len())).take(rng.usize(1..=4)).collect();
         let is_of = |line: &str, kind: &char| line.contains(&format!("${kind}"));
         let is_general = |line: &&str| !all.chars().any(|kind| is_of(line, &kind));
         let typed = templates().filter(|line| kinds.iter().any(|kind| is_of(line, kind)));
