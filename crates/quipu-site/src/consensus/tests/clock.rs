@@ -24,7 +24,9 @@ fn behind(cluster: &TestCluster, leader: usize) -> u64 {
 fn a_new_leader_continues_the_clock_also_after_a_power_cut() {
     let mut cluster = skewed(2000);
     cluster.run(500);
-    [A, B, C].into_iter().for_each(|at| cluster.cut_power(at));
+    for at in [A, B, C] {
+        cluster.cut_power(at);
+    }
     cluster.run(5000);
     cluster.start(B);
     cluster.start(C);

@@ -216,7 +216,9 @@ impl TestCluster {
         let missing = source.applied.get(self.sites[to].host.applied.len()..).unwrap_or_default().to_vec();
         let plain_writes = source.plain_writes;
         self.sites[to].host.learn_plain_writes(plain_writes);
-        missing.into_iter().for_each(|entry| self.apply(to, entry));
+        for entry in missing {
+            self.apply(to, entry);
+        }
     }
 
     pub(super) fn raft(&self, at: usize) -> &Raft {

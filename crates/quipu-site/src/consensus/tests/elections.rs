@@ -45,10 +45,12 @@ fn an_idle_cluster_keeps_its_leader_and_writes_nothing() {
 fn a_stall_is_no_silence_of_the_others() {
     for (stalled, millis) in [(&[A, B, C][..], 10_000), (&[B, C], 800), (&[B], 10_000), (&[A], 800)] {
         let mut cluster = TestCluster::led("vvv");
-        stalled.iter().for_each(|at| cluster.sites[*at].is_stalled = true);
-        cluster.run(millis);
-        stalled.iter().for_each(|at| cluster.sites[*at].is_stalled = false);
-        cluster.run(3000);
+        for (is_stalled, millis) in [(true, millis), (false, 3000)] {
+            for at in stalled {
+                cluster.sites[*at].is_stalled = is_stalled;
+            }
+            cluster.run(millis);
+        }
         assert_eq!((cluster.leader(), cluster.leaders.len()), (Some(A), 1), "{stalled:?}");
     }
 }
@@ -175,7 +177,7 @@ fn a_vote_for_a_longer_log_does_not_count_after_that_log_was_lost() {
     let ballot = Ballot { candidate: cluster.sites[B].host.me, term: 2, last: lost, is_pre_vote: false };
     let voter = cluster.sites[C].host.me;
     cluster.with(B, |raft, host| {
-        raft.receive(voter.name, RaftMessage::Vote { voter, ballot, clock: None }, host)
+        raft.receive(voter.name, RaftMessage::Vote { voter, ballot, clock: None }, host);
     });
     assert!(!cluster.raft(B).is_leader());
 }

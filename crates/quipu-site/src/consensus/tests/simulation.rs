@@ -76,7 +76,8 @@ fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
         12..=14 => cluster.campaign(at),
         15 => _ = cluster.with(at, |raft, host| raft.transfer(None, host)),
         16 => {
-            cluster.with(at, |raft, host| host.wal.extend(raft.checkpoint().into_iter().map(Written::Record)))
+            cluster
+                .with(at, |raft, host| host.wal.extend(raft.checkpoint().into_iter().map(Written::Record)));
         }
         17..=19 => cluster.heal(),
         _ => {}
