@@ -211,7 +211,8 @@ impl Raft {
 
     /// Returns the ballot for the next term, if this site can be a candidate.
     fn next_ballot(&self, is_pre_vote: bool, host: &dyn RaftHost) -> Option<Ballot> {
-        let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && !host.is_loading();
+        let is_complete = !host.is_loading() && !self.log.has_gap();
+        let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && is_complete;
         let term = self.term().checked_add(1).filter(|_| can_lead && !self.is_leader())?;
         Some(Ballot { candidate: self.me, term, last: self.log.last(), is_pre_vote })
     }

@@ -108,6 +108,8 @@ impl RaftLog {
     pub(super) fn resume(&mut self, chain: ReplicaId, directory: u64, applied: Position, voters: Vec<Voter>) {
         self.claim(RecordOwner { chain, directory });
         self.applied_voters = voters;
+        // The predecessor of the first entry was applied once, even if its frame now waits for others.
+        self.commit(self.open.front().map_or(applied, |first| first.previous));
         self.set_applied(applied);
     }
 
@@ -141,7 +143,7 @@ impl RaftLog {
         self.applied = applied;
         self.remove_up_to(applied.index);
         // Entries that do not descend from a committed one can never be committed.
-        if self.open.front().is_some_and(|next| next.previous != applied) {
+        if self.open.front().is_some_and(|next| next.previous != applied) && !self.has_gap() {
             self.remove_after(0);
         }
         self.commit(applied);
@@ -182,6 +184,12 @@ impl RaftLog {
     /// Returns the end of the log, which elections compare.
     pub(super) fn last(&self) -> Position {
         self.open.back().map_or(self.applied.max(self.witnessed), |entry| entry.position)
+    }
+
+    /// Returns true if the store lacks committed entries before the open ones. This happens after a start, while
+    /// replayed frames wait for others. The site keeps what it has acknowledged, but neither commits nor leads.
+    pub(super) fn has_gap(&self) -> bool {
+        self.open.front().is_some_and(|next| next.previous.index > self.applied.index)
     }
 
     /// Returns true if a position is that of an open entry, or of the latest applied one.

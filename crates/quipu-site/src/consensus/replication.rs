@@ -60,7 +60,8 @@ impl Raft {
 
     /// Returns the next entry to apply. It stays the same until [`note_applied`](Self::note_applied).
     pub(crate) fn next_committed(&self) -> Option<&RaftEntry> {
-        self.open().next().filter(|entry| entry.position.index <= self.log.commit_index())
+        let next = self.open().next().filter(|_| !self.log.has_gap())?;
+        (next.position.index <= self.log.commit_index()).then_some(next)
     }
 
     /// Sends a site all open entries again, if this site leads.
@@ -173,6 +174,10 @@ impl Raft {
 
     /// Commits the latest entry that a majority has acknowledged.
     pub(super) fn advance_commit(&mut self) {
+        // The missing entries may have changed the voters.
+        if self.log.has_gap() {
+            return;
+        }
         let own = self.acknowledgements.synced();
         let acknowledged =
             |voter: &Voter| if *voter == self.me { own } else { self.contacts.acknowledged(voter) };

@@ -3,6 +3,7 @@
 use quipu_store::{Position, Rope};
 
 use super::cluster::TestCluster;
+use super::machine::Written;
 use super::{A, B, C, D, E};
 use crate::consensus::stream::{MAX_HELD_BYTES, MAX_OPEN_BYTES};
 use crate::consensus::{RaftEntry, RaftLog};
@@ -179,6 +180,27 @@ fn a_leader_resigns_instead_of_proposing_an_entry_that_does_not_follow() {
     let entry = RaftEntry { position, previous, time: 0, voters: None, frame: Rope::default() };
     assert!(!cluster.with(A, |raft, host| raft.propose(entry, host)));
     assert_eq!(cluster.leader(), None);
+}
+
+#[test]
+fn an_acknowledged_entry_survives_a_start_at_which_its_predecessor_is_not_applied_yet() {
+    let mut cluster = TestCluster::scripted("vvv");
+    cluster.partition(&[B]);
+    cluster.propose(A);
+    cluster.run(100);
+    cluster.pass_frames(A, B);
+    cluster.lose_messages();
+    cluster.partition(&[C]);
+    let acknowledged = cluster.propose(A);
+    cluster.run(100);
+    cluster.partition(&[A]);
+    cluster.sites[B].host.wal.retain(|written| !matches!(written, Written::Applied(_)));
+    cluster.start(B);
+    assert_eq!(cluster.raft(B).position(), acknowledged);
+    assert!(!cluster.elect(B) && !cluster.elect(C));
+    cluster.pass_frames(C, B);
+    assert!(cluster.elect(B));
+    assert_eq!(cluster.raft(B).position(), acknowledged);
 }
 
 #[test]
