@@ -1,0 +1,325 @@
+// The client: its open keys, and the parts that they share.
+import { randomId } from "./bytes.js";
+import { Connection } from "./connection.js";
+import { Device } from "./device.js";
+import { QuipuError, integer, string } from "./errors.js";
+import { EventStream } from "./events.js";
+import { ServerCounter, ServerHash, ServerSet } from "./keys.js";
+import { Observable } from "./observable.js";
+import { Outbox } from "./outbox.js";
+import { Presence } from "./presence.js";
+
+/** @import { Storage } from "./device.js" */
+/** @import { StateSync } from "./state.js" */
+/** @import * as api from "./types.js" */
+
+/**
+ * The parts of a client that its keys use.
+ *
+ * @typedef {object} Context
+ * @property {string} id the public ID of this page load
+ * @property {Connection} connection
+ * @property {EventStream} events
+ * @property {Device} device
+ * @property {(error: QuipuError) => void} report passes an error to the application
+ * @property {() => void} changed notes that a flag may have changed
+ * @property {(key: string) => void} forget removes a released key
+ */
+
+/**
+ * The storage of a platform.
+ *
+ * @typedef {object} Platform
+ * @property {(name: string) => string} locate returns the full name of a storage
+ * @property {(name: string) => Storage} open
+ */
+
+/** @typedef {ServerCounter | ServerSet | ServerHash | StateSync} Follower */
+
+/**
+ * @typedef {object} OpenKey
+ * @property {unknown} type
+ * @property {Follower} [follower] missing while the key is being opened
+ * @property {Promise<any>} handle
+ */
+
+const OPTIONS = ["token", "storage", "onError", "maxOutboxBytes"];
+
+/** @implements {api.Client} */
+export class Client {
+  /** @type {Context} */
+  #context;
+  #outbox;
+  /** Resolves when the outbox is read from the storage. */
+  #ready;
+  /** @type {Map<string, OpenKey>} */
+  #keys = new Map();
+  /** @type {Map<string, Presence<any>>} */
+  #presences = new Map();
+  /** The calls of `sync` that wait. @type {Set<(error?: QuipuError) => void>} */
+  #waiters = new Set();
+  #isClosed = false;
+  #observable = new Observable(() => [undefined, this.online, this.site, this.saved]);
+  subscribe = this.#observable.subscribe;
+
+  /**
+   * @param {Platform} platform
+   * @param {string | readonly string[]} addresses
+   * @param {api.Options} [options]
+   */
+  constructor(platform, addresses, options = {}) {
+    const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
+    if (unknown) throw new TypeError(`unknown option ${unknown}; the options are ${OPTIONS.join(", ")}`);
+    const sites = [addresses].flat().map(siteOf);
+    const {
+      token,
+      storage = defaultStorage(sites),
+      onError = console.error,
+      maxOutboxBytes = 1 << 20,
+    } = options;
+    integer("maxOutboxBytes", maxOutboxBytes);
+    const name = storage === null ? null : platform.locate(string("storage", storage));
+    /** @param {QuipuError} error */
+    const report = (error) => {
+      queueMicrotask(() => onError(error));
+      if (error.command) for (const waiter of this.#waiters) waiter(error);
+    };
+    const id = randomId();
+    const connection = new Connection(sites, token, report);
+    this.#context = {
+      id,
+      connection,
+      events: new EventStream(connection, id, (online) => this.#setOnline(online)),
+      device: new Device(name === null ? undefined : platform.open(name), name, report),
+      report,
+      changed: () => this.#changed(),
+      forget: (key) => {
+        this.#keys.delete(key);
+        this.#changed();
+      },
+    };
+    this.#outbox = new Outbox(this.#context, maxOutboxBytes, (key) => this.#refresh(key));
+    this.#ready = this.#outbox.load();
+  }
+
+  /** @returns {boolean} */
+  get online() {
+    return this.#context.events.online;
+  }
+
+  /** @returns {string | undefined} */
+  get site() {
+    return this.#context.connection.site;
+  }
+
+  /** @returns {boolean} */
+  get saved() {
+    return this.#outbox.saved && this.#followers().every((follower) => follower.saved);
+  }
+
+  /** @type {api.Client["open"]} */
+  async open(key, schema) {
+    // Bundlers put this module into a file of its own, which a page without states never loads.
+    return this.#follow(
+      key,
+      schema,
+      async () => new (await import("./state.js")).StateSync(this.#context, key, schema),
+    );
+  }
+
+  /** @type {api.Client["counter"]} */
+  async counter(key) {
+    return this.#follow(
+      key,
+      ServerCounter,
+      () => new ServerCounter(this.#context, this.#outbox, key, ServerCounter.type),
+    );
+  }
+
+  /** @type {api.Client["set"]} */
+  async set(key) {
+    return this.#follow(
+      key,
+      ServerSet,
+      () => new ServerSet(this.#context, this.#outbox, key, ServerSet.type),
+    );
+  }
+
+  /** @type {api.Client["hash"]} */
+  async hash(key) {
+    return this.#follow(
+      key,
+      ServerHash,
+      () => new ServerHash(this.#context, this.#outbox, key, ServerHash.type),
+    );
+  }
+
+  /**
+   * @template T
+   * @param {string} key
+   * @returns {api.Presence<T>}
+   */
+  presence(key) {
+    this.#check(key);
+    const known = this.#presences.get(key);
+    if (known) return known;
+    /** @type {Presence<any>} */
+    const presence = new Presence(
+      this.#context,
+      key,
+      () => this.#presences.get(key) === presence && this.#presences.delete(key),
+    );
+    this.#presences.set(key, presence);
+    return presence;
+  }
+
+  async sync(timeout = 30_000) {
+    integer("timeout", timeout);
+    await this.#ready;
+    await new Promise((resolve, reject) => {
+      /** @param {QuipuError} [error] */
+      const waiter = (error = this.#obstacle()) => {
+        const isLoaded = !this.site || [...this.#keys.values()].every(({ follower }) => follower?.loaded);
+        if (!error && !(isLoaded && this.saved)) return;
+        clearTimeout(timer);
+        this.#waiters.delete(waiter);
+        if (error) reject(error);
+        else resolve(undefined);
+      };
+      const timer = setTimeout(() => {
+        const cause = this.#context.connection.failure || "no response";
+        waiter(
+          new QuipuError("TIMEOUT", `not synchronized after ${timeout} ms (${cause}); changes keep waiting`),
+        );
+      }, timeout);
+      this.#waiters.add(waiter);
+      waiter();
+    });
+  }
+
+  async close() {
+    this.#isClosed = true;
+    await Promise.allSettled([this.#ready, ...[...this.#keys.values()].map(({ handle }) => handle)]);
+    for (const open of [...this.#followers(), ...this.#presences.values()]) open.release();
+    const { connection, events, device } = this.#context;
+    this.#outbox.close();
+    events.close();
+    connection.close();
+    await device.close();
+  }
+
+  /** @param {string} key */
+  #check(key) {
+    // A URL cannot have these as a segment of its path.
+    if (/^\.{0,2}$/.test(string("key", key))) throw new TypeError(`"${key}" cannot be a key`);
+    if (this.#isClosed) throw new QuipuError("CLOSED", "the client is closed; connect again", { key });
+  }
+
+  /**
+   * Returns the handle of a key, and opens it if necessary.
+   *
+   * @param {string} key
+   * @param {unknown} type
+   * @param {() => Follower | Promise<Follower>} create
+   */
+  #follow(key, type, create) {
+    this.#check(key);
+    const known = this.#keys.get(key);
+    if (known && !isSameType(known.type, type))
+      throw new TypeError(`${key} is already open with another type`);
+    if (known) return known.handle;
+    /** @type {OpenKey} */
+    const open = { type, handle: this.#ready.then(async () => (open.follower = await create()).load()) };
+    open.handle.catch(() => this.#context.forget(key));
+    this.#keys.set(key, open);
+    return open.handle;
+  }
+
+  #followers() {
+    return [...this.#keys.values()].flatMap(({ follower }) => follower ?? []);
+  }
+
+  /** Returns the reason why `sync` cannot succeed, if there is one. */
+  #obstacle() {
+    if (this.#isClosed) return new QuipuError("CLOSED", "the client is closed");
+    for (const follower of this.#followers()) {
+      if (follower.error) return follower.error;
+      if ("removed" in follower && follower.removed) {
+        return new QuipuError("REMOVED", "the key was deleted; call restore() or discard()", {
+          key: follower.key,
+        });
+      }
+    }
+  }
+
+  /** @param {string} key a key whose commands in the outbox have changed */
+  #refresh(key) {
+    const follower = this.#keys.get(key)?.follower;
+    if (follower && "refresh" in follower) follower.refresh();
+    this.#changed();
+  }
+
+  /** @param {boolean} online */
+  #setOnline(online) {
+    if (online) this.#outbox.wake();
+    else for (const presence of this.#presences.values()) presence.disconnected();
+    this.#changed();
+  }
+
+  #changed() {
+    this.#observable.check();
+    if (this.#waiters.size > 0) queueMicrotask(() => this.#waiters.forEach((waiter) => waiter()));
+  }
+}
+
+/**
+ * Returns the address of a site without a final slash. In a page, the address may be relative.
+ *
+ * @param {string} address
+ */
+function siteOf(address) {
+  string("site", address);
+  try {
+    const { protocol, origin, pathname } = new URL(address, globalThis.location?.href);
+    if (/^https?:$/.test(protocol)) return origin + pathname.replace(/\/$/, "");
+  } catch {
+    // The message below names the cure.
+  }
+  throw new TypeError(
+    `"${address}" is not an HTTP address; use that of --http, such as http://localhost:8080`,
+  );
+}
+
+/** @param {string[]} sites */
+function defaultStorage(sites) {
+  return `quipu-${[...sites].sort()[0]?.replace(/\W+/g, "-") ?? "local"}`;
+}
+
+/**
+ * Compares two schemas. Arrow functions are equal if their source is.
+ *
+ * @param {any} one
+ * @param {any} other
+ * @returns {boolean}
+ */
+function isSameType(one, other) {
+  if (typeof one === "function") return one === other || (!one.prototype && String(one) === String(other));
+  return Object.keys({ ...one, ...other }).every(
+    (name) => name in one && isSameType(one[name], other?.[name]),
+  );
+}
+
+/**
+ * Returns the functions of the package for a platform.
+ *
+ * @param {Platform} platform
+ * @returns {{ connect: typeof api.connect, open: typeof api.open }}
+ */
+export function entry(platform) {
+  /** @type {Client | undefined} */
+  let local;
+  return {
+    connect: (sites, options) => new Client(platform, sites, options),
+    open: (key, schema) => (local ??= new Client(platform, [])).open(key, schema),
+  };
+}

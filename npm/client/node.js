@@ -1,0 +1,7 @@
+// The entry `quipu-crdt/client` for Node. `types.d.ts` documents it.
+import { resolve } from "node:path";
+import { entry } from "./client.js";
+import { DirectoryStorage } from "./directory.js";
+
+export { QuipuError } from "./errors.js";
+export const { connect, open } = entry({ locate: resolve, open: (path) => new DirectoryStorage(path) });

@@ -1,0 +1,250 @@
+// Commands that wait for the server, and take effect exactly once.
+//
+// Each page load is a *source* with a random name, and numbers its commands. The server keeps the *position*
+// of each source, the number of its last command, and skips what it has already applied. So any tab can send
+// any command, to any site, any number of times.
+//
+// A confirmed command stays for a while, because the value that a key shows may not contain it yet: the event
+// may be on its way, or the next site may lag.
+import { jsonBytes, randomId } from "./bytes.js";
+import { QuipuError, fromReply } from "./errors.js";
+import { Task } from "./task.js";
+
+/** @import { Context } from "./client.js" */
+
+/**
+ * @typedef {object} Entry
+ * @property {string} source
+ * @property {number} number
+ * @property {string[]} command its second word is the key
+ * @property {number} time the creation time, which orders the commands of all sources
+ * @property {number} [confirmedAt]
+ */
+
+/**
+ * A change of the outbox, as it is sent to other tabs.
+ *
+ * @typedef {{ put?: Entry[], dropped?: Entry[] }} Change
+ */
+
+const GROUP = "outbox";
+
+/** The server forgets a source after 30 days. An older command could count twice. */
+const MAX_AGE_MS = 29 * 24 * 3600_000;
+
+const MAX_BATCH_COMMANDS = 100;
+const MAX_BATCH_BYTES = 256 * 1024;
+
+/** The time for which a site may lag without a confirmed command disappearing from the value. */
+const KEEP_CONFIRMED_MS = 10 * 60_000;
+const MAX_CONFIRMED = 1000;
+
+/** The time that another tab gets to send its own changes. */
+export const TAKEOVER_DELAY_MS = 2000;
+
+/** @param {Entry} entry */
+const idOf = ({ source, number }) => `${source}-${number}`;
+
+export class Outbox {
+  source = randomId();
+  #context;
+  #maxBytes;
+  #onChange;
+  #lastNumber = 0;
+  #lastTime = 0;
+  /** @type {Map<string, Entry>} */
+  #entries = new Map();
+  #unconfirmedBytes = 0;
+  /** @type {Entry[]} */
+  #unstored = [];
+  /** @type {Promise<unknown> | undefined} */
+  #storing;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #takeover;
+  #sender = new Task(() => this.#sendBatch());
+
+  /**
+   * @param {Context} context
+   * @param {number} maxBytes
+   * @param {(key: string) => void} onChange
+   */
+  constructor(context, maxBytes, onChange) {
+    this.#context = context;
+    this.#maxBytes = maxBytes;
+    this.#onChange = onChange;
+    if (!context.connection.site) this.#sender.stop();
+  }
+
+  /** True if no command waits. */
+  get saved() {
+    return this.#unconfirmedBytes === 0;
+  }
+
+  /** Reads what earlier pages have left, and starts sending it. */
+  async load() {
+    /** @param {Change} change */
+    const hear = (change) => {
+      this.#apply(change);
+      this.#context.events.checkSources();
+      // The other tab may close before it has sent its commands.
+      clearTimeout(this.#takeover);
+      if (!this.saved) this.#takeover = setTimeout(() => this.#sender.schedule(), TAKEOVER_DELAY_MS);
+    };
+    await this.#context.device.open(GROUP, (records) => this.#apply({ put: [...records.values()] }), hear);
+    this.wake();
+  }
+
+  /**
+   * Queues a command. Throws if the outbox is full.
+   *
+   * @param {string[]} command
+   */
+  push(command) {
+    this.#lastTime = Math.max(Date.now(), this.#lastTime + 0.001);
+    const entry = { source: this.source, number: this.#lastNumber + 1, command, time: this.#lastTime };
+    if (this.#unconfirmedBytes + jsonBytes(command) > this.#maxBytes) {
+      const message = `the outbox is limited to ${this.#maxBytes} bytes; wait until changes are saved`;
+      throw new QuipuError("OUTBOXFULL", message, { key: command[1], command });
+    }
+    this.#lastNumber++;
+    this.#apply({ put: [entry] });
+    // Commands of one turn of the event loop share a transaction.
+    if (this.#unstored.push(entry) === 1) queueMicrotask(() => this.#store());
+    this.#sender.schedule();
+  }
+
+  /**
+   * Returns the commands of a key, oldest first.
+   *
+   * @param {string} key
+   */
+  entriesOf(key) {
+    return this.#select((entry) => entry.command[1] === key);
+  }
+
+  /**
+   * Drops the confirmed commands of a key that are no longer needed, now that it has a new value.
+   *
+   * @param {string} key
+   * @param {(entry: Entry) => boolean} isLost true for a command that the server had, and has deleted
+   */
+  prune(key, isLost) {
+    const limit = Date.now() - KEEP_CONFIRMED_MS;
+    const dropped = this.entriesOf(key).filter(
+      (entry) => entry.confirmedAt && (entry.confirmedAt < limit || isLost(entry)),
+    );
+    if (dropped.length > 0) void this.#commit({ dropped }, false);
+  }
+
+  /** Sends waiting commands without a backoff. */
+  wake() {
+    this.#sender.wake();
+  }
+
+  close() {
+    this.#sender.stop();
+    clearTimeout(this.#takeover);
+    this.#store();
+  }
+
+  #store() {
+    const put = this.#unstored.splice(0);
+    if (put.length > 0) this.#storing = this.#commit({ put }, true);
+  }
+
+  /** @param {(entry: Entry) => unknown} isWanted */
+  #select(isWanted) {
+    return [...this.#entries.values()].filter(isWanted).sort((one, other) => one.time - other.time);
+  }
+
+  /**
+   * Applies a change in memory and in the storage.
+   *
+   * @param {Change} change
+   * @param {boolean} isForAllTabs
+   */
+  #commit(change, isForAllTabs) {
+    this.#apply(change);
+    const records = new Map();
+    for (const entry of change.put ?? []) records.set(idOf(entry), entry);
+    for (const entry of change.dropped ?? []) records.set(idOf(entry), undefined);
+    return this.#context.device.write(GROUP, records, isForAllTabs && change);
+  }
+
+  /** @param {Change} change */
+  #apply({ put = [], dropped = [] }) {
+    /** @param {Entry | undefined} entry */
+    const waitingBytes = (entry) => (entry && !entry.confirmedAt ? jsonBytes(entry.command) : 0);
+    for (const entry of put) {
+      const known = this.#entries.get(idOf(entry));
+      if (known === entry || known?.confirmedAt) continue;
+      this.#entries.set(idOf(entry), entry);
+      this.#unconfirmedBytes += waitingBytes(entry) - waitingBytes(known);
+      this.#lastTime = Math.max(this.#lastTime, entry.time);
+    }
+    for (const id of dropped.map(idOf)) {
+      this.#unconfirmedBytes -= waitingBytes(this.#entries.get(id));
+      this.#entries.delete(id);
+    }
+    new Set([...put, ...dropped].map((entry) => entry.command[1])).forEach((key) => this.#onChange(key));
+  }
+
+  async #sendBatch() {
+    // Other tabs must hear of a command before the server's event contains it.
+    this.#store();
+    await this.#storing;
+    this.#dropOld();
+    const batch = firstBatch(this.#select((entry) => !entry.confirmedAt));
+    if (batch.length === 0) return false;
+    const { connection, report } = this.#context;
+    const [{ source, number }] = batch;
+    const body = { first: number, commands: batch.map((entry) => entry.command) };
+    /** @type {{ results: { error?: string }[] }} */
+    const { results } = await connection.post(`/v1/sources/${source}`, body).catch((error) => {
+      connection.reportRefusal(error);
+      throw error;
+    });
+    const errors = batch.map((_, index) => results[index].error);
+    const put = batch
+      .filter((_, index) => !errors[index])
+      .map((entry) => ({ ...entry, confirmedAt: Date.now() }));
+    batch.forEach(
+      ({ command }, index) => errors[index] && report(fromReply(errors[index], command[1], command)),
+    );
+    void this.#commit({ put, dropped: batch.filter((_, index) => errors[index]) }, true);
+    return true;
+  }
+
+  /** Drops commands that are too old to send, and confirmed ones beyond the limits. */
+  #dropOld() {
+    const limit = Date.now() - MAX_AGE_MS;
+    const dropped = this.#select((entry) => entry.time < limit);
+    for (const { command } of dropped.filter((entry) => !entry.confirmedAt)) {
+      const message = `${command[0]} was dropped, because the server has not confirmed it within 29 days`;
+      this.#context.report(new QuipuError("TOOOLD", message, { key: command[1], command }));
+    }
+    let bytes = 0;
+    for (const [newer, entry] of this.#select((entry) => entry.confirmedAt)
+      .reverse()
+      .entries()) {
+      bytes += entry.command.join().length;
+      if (newer >= MAX_CONFIRMED || bytes > this.#maxBytes) dropped.push(entry);
+    }
+    if (dropped.length > 0) void this.#commit({ dropped }, true);
+  }
+}
+
+/**
+ * Returns the leading entries that fit into one request: consecutive commands of one source.
+ *
+ * @param {Entry[]} entries
+ */
+function firstBatch(entries) {
+  let bytes = 0;
+  const end = entries.findIndex(({ source, number, command }, index) => {
+    bytes += jsonBytes(command);
+    const fits = index < MAX_BATCH_COMMANDS && bytes <= MAX_BATCH_BYTES;
+    return index > 0 && !(fits && source === entries[0].source && number === entries[0].number + index);
+  });
+  return end < 0 ? entries : entries.slice(0, end);
+}

@@ -1,0 +1,486 @@
+// Stores a state of the library, and synchronizes it with other tabs and with the server.
+//
+// The storage has three kinds of records:
+// - `delta-ID`: a delta. Tabs only append these, because the state of one tab may lack the deltas of another.
+// - `unsaved-PAGE-N`: a marker. The first N changes of a page load are not all confirmed by the server.
+// - `remote`: the generation of the key on the server, which shows whether it was deleted since.
+//
+// While the connection lasts, deltas travel one by one. After a gap, both sides exchange their versions.
+import { Parts } from "../lib/parts.js";
+import { fromBase64, randomId, toBase64 } from "./bytes.js";
+import { QuipuError, fromReply, isRefusal } from "./errors.js";
+import { Observable } from "./observable.js";
+import { TAKEOVER_DELAY_MS } from "./outbox.js";
+import { Task } from "./task.js";
+
+/** @import { Context } from "./client.js" */
+/** @import { Records } from "./device.js" */
+/** @import { Replica, Schema, StateHandle } from "./types.js" */
+
+/** @typedef {{ generation?: string, removed?: boolean }} Remote */
+/** @typedef {[page: string, changes: number]} Marker */
+
+/**
+ * A message to the other tabs.
+ *
+ * @typedef {object} Message
+ * @property {Uint8Array} [delta]
+ * @property {Marker} [unsaved]
+ * @property {Marker[]} [saved]
+ * @property {Remote} [remote]
+ * @property {true} [discarded]
+ */
+
+/** The number of stored deltas at which they are joined into one. */
+const COMPACT_AT = 500;
+
+/** The maximum size of the deltas that wait for a request. Beyond it, an exchange replaces them. */
+const MAX_QUEUE_BYTES = 256 * 1024;
+
+/** The origin of the changes that this module joins. */
+const SYNC = Symbol("quipu-crdt/client");
+
+/** @param {Marker} marker */
+const idOf = ([page, changes]) => `unsaved-${page}-${changes}`;
+
+/** A list of deltas with a limit in bytes. */
+class DeltaQueue {
+  /** @type {Uint8Array[]} */
+  deltas = [];
+  #bytes = 0;
+
+  /**
+   * Returns false if the queue is full.
+   *
+   * @param {Uint8Array} delta
+   */
+  push(delta) {
+    this.#bytes += delta.length;
+    return this.#bytes <= MAX_QUEUE_BYTES && this.deltas.push(delta) > 0;
+  }
+}
+
+export class StateSync {
+  loaded = false;
+  /** @type {QuipuError | undefined} */
+  error;
+  #context;
+  #group;
+  #schema;
+  #page = randomId();
+  #changes = 0;
+  /** @type {Remote} */
+  #remote = {};
+  /** The markers of all pages. @type {Map<string, number>} */
+  #unsaved = new Map();
+  /** Local deltas for the next request. @type {DeltaQueue | undefined} undefined if some are missing */
+  #outgoing = new DeltaQueue();
+  /** Deltas of the server that wait for the reply to an exchange. @type {DeltaQueue | undefined} */
+  #incoming;
+  #needsExchange = false;
+  #isReadOnly = false;
+  #storedDeltas = 0;
+  #isStorageBehind = false;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #takeover;
+  /** @type {(() => void) | undefined} */
+  #unwatch;
+  #sender = new Task(() => this.#send());
+  #flags = new Observable(() => [this.loaded, this.saved, this.removed, this.error]);
+
+  /**
+   * @param {Context} context
+   * @param {string} key
+   * @param {Schema} schema
+   */
+  constructor(context, key, schema) {
+    this.key = key;
+    this.#context = context;
+    this.#group = `state:${key}`;
+    this.#schema = schema;
+    this.replica = createReplica(schema);
+    if (!context.connection.site) this.#sender.stop();
+  }
+
+  get saved() {
+    return this.#unsaved.size === 0;
+  }
+
+  get removed() {
+    return this.#remote.removed ?? false;
+  }
+
+  /** Reads the storage, starts synchronizing, and returns the replica with the members of a handle. */
+  async load() {
+    const { device, events } = this.#context;
+    const handle = this.#extendReplica();
+    await device.open(
+      this.#group,
+      (records) => this.#restoreFrom(records),
+      (message) => this.#hear(message),
+    );
+    this.replica.observe(({ delta, local, origin }) => {
+      // A delta that the application has joined is new to the storage and to the server, like a local one.
+      if (local || origin !== SYNC) this.#share(delta);
+      this.#changed();
+    });
+    this.#unwatch = events.watch({ kind: "state", key: this.key, receive: (event) => this.#receive(event) });
+    if (!this.saved) this.#exchangeSoon();
+    return handle;
+  }
+
+  release() {
+    if (!this.#unwatch) return;
+    this.#unwatch();
+    this.#unwatch = undefined;
+    this.#sender.stop();
+    clearTimeout(this.#takeover);
+    this.#context.device.release(this.#group);
+    this.#context.forget(this.key);
+  }
+
+  #extendReplica() {
+    const { subscribe } = this.replica;
+    /** @type {Omit<StateHandle<unknown>, "value" | "loaded" | "saved" | "removed" | "error">} */
+    const members = {
+      key: this.key,
+      subscribe: (listener) => {
+        const stops = [subscribe(listener), this.#flags.subscribe(() => listener(this.replica.value))];
+        return () => stops.forEach((stop) => stop());
+      },
+      release: () => this.release(),
+      restore: () => this.#restore(),
+      discard: () => this.#discard(),
+    };
+    const flags = /** @type {const} */ (["loaded", "saved", "removed", "error"]);
+    const taken = [...Object.keys(members), ...flags].find(
+      (name) => name !== "subscribe" && name in this.replica,
+    );
+    if (taken)
+      throw new TypeError(`a part cannot be named "${taken}", which is a member of every open state`);
+    for (const name of flags) Object.defineProperty(this.replica, name, { get: () => this[name] });
+    return Object.assign(this.replica, members);
+  }
+
+  #changed() {
+    this.#flags.check();
+    this.#context.changed();
+  }
+
+  /** @param {QuipuError | undefined} error */
+  #setError(error) {
+    if (error?.message === this.error?.message) return;
+    this.error = error;
+    if (error) this.#context.report(error);
+    this.#changed();
+  }
+
+  // The storage and the other tabs
+
+  /** @param {Records} records */
+  #restoreFrom(records) {
+    for (const [id, record] of records) {
+      if (id === "remote") this.#remote = record;
+      else if (id.startsWith("unsaved")) this.#mark(record);
+      else this.#storedDeltas++;
+    }
+    for (const [id, delta] of records) {
+      try {
+        if (id.startsWith("delta")) this.replica.join(delta, SYNC);
+      } catch (error) {
+        const message = `the stored copy is damaged or of another type (${error}); use another storage`;
+        throw new QuipuError("WRONGTYPE", message, { key: this.key });
+      }
+    }
+  }
+
+  /** @param {Message} message */
+  #hear({ delta, unsaved, saved = [], remote, discarded }) {
+    if (delta) this.#join(delta);
+    if (unsaved) {
+      this.#mark(unsaved);
+      // The other tab may close before it has sent the change.
+      clearTimeout(this.#takeover);
+      this.#takeover = setTimeout(() => this.saved || this.#exchangeSoon(), TAKEOVER_DELAY_MS);
+    }
+    this.#unmark(saved);
+    if (remote) {
+      const wasRemoved = this.removed;
+      this.#remote = remote;
+      if (wasRemoved) this.#exchangeSoon();
+    }
+    if (discarded) this.#abandon();
+    this.#changed();
+  }
+
+  /**
+   * Stores a local change, and queues it for the server.
+   *
+   * @param {Uint8Array} delta
+   */
+  #share(delta) {
+    if (!this.#unwatch) {
+      const message = "the state was released, so this change is not saved; open it again";
+      return this.#context.report(new QuipuError("CLOSED", message, { key: this.key }));
+    }
+    /** @type {Marker} */
+    const unsaved = [this.#page, ++this.#changes];
+    this.#mark(unsaved);
+    if (!this.#context.connection.site) {
+      return void this.#append(delta).then((isStored) => isStored && this.#confirm([unsaved]));
+    }
+    void this.#append(delta, unsaved);
+    if (!this.#outgoing?.push(delta)) this.#outgoing = undefined;
+    this.#sender.schedule();
+  }
+
+  /**
+   * @param {Uint8Array} delta
+   * @param {Marker} [unsaved]
+   */
+  async #append(delta, unsaved) {
+    const { device } = this.#context;
+    /** @type {Records} */
+    const records = new Map();
+    if (unsaved) records.set(idOf(unsaved), unsaved).set(idOf([this.#page, unsaved[1] - 1]), undefined);
+    records.set(`delta-${randomId()}`, this.#isStorageBehind ? this.replica.encode() : delta);
+    this.#isStorageBehind = false;
+    const writing = device.write(this.#group, records, { delta, unsaved });
+    if (++this.#storedDeltas >= COMPACT_AT) {
+      this.#storedDeltas = 0;
+      void device.update(this.#group, (stored) => this.#compact(stored));
+    }
+    const isStored = await writing;
+    this.#isStorageBehind ||= !isStored;
+    return isStored;
+  }
+
+  /**
+   * Returns the changes that replace the stored deltas by their join.
+   *
+   * @param {Records} records
+   */
+  #compact(records) {
+    const replica = /** @type {{ knows?: (delta: Uint8Array) => boolean }} */ (this.replica);
+    // A later release of the application may have stored parts that this one would drop.
+    const known = [...records].filter(
+      ([id, delta]) => id.startsWith("delta") && (replica.knows?.(delta) ?? true),
+    );
+    /** @type {Records} */
+    const changes = new Map(known.map(([id]) => [id, undefined]));
+    return changes.set(`delta-${randomId()}`, this.#merge(known.map(([, delta]) => delta)));
+  }
+
+  /** @param {Uint8Array[]} deltas */
+  #merge(deltas) {
+    if (deltas.length === 1) return deltas[0];
+    return this.#withEmpty((merged) => {
+      for (const delta of deltas) merged.join(delta);
+      return merged.encode();
+    });
+  }
+
+  /**
+   * @template T
+   * @param {(replica: Replica) => T} use
+   */
+  #withEmpty(use) {
+    const replica = createReplica(this.#schema);
+    try {
+      return use(replica);
+    } finally {
+      replica.free();
+    }
+  }
+
+  /**
+   * Joins a delta of another tab or of the server. Returns true if it had news.
+   *
+   * @param {Uint8Array} delta
+   */
+  #join(delta) {
+    try {
+      return this.replica.join(delta, SYNC);
+    } catch (error) {
+      this.#setError(new QuipuError("WRONGTYPE", `the key holds another type (${error})`, { key: this.key }));
+      return false;
+    }
+  }
+
+  /** @param {Marker} marker */
+  #mark([page, changes]) {
+    this.#unsaved.set(page, Math.max(changes, this.#unsaved.get(page) ?? 0));
+  }
+
+  /** @param {Marker[]} markers */
+  #unmark(markers) {
+    for (const [page, changes] of markers) {
+      if ((this.#unsaved.get(page) ?? 0) <= changes) this.#unsaved.delete(page);
+    }
+  }
+
+  /** @param {Remote} remote */
+  #setRemote(remote) {
+    this.#remote = remote;
+    void this.#context.device.write(this.#group, [["remote", remote]], { remote });
+    this.#changed();
+  }
+
+  #restore() {
+    if (!this.removed) return;
+    if (!this.#unwatch)
+      throw new QuipuError("CLOSED", "the state was released; open it again", { key: this.key });
+    this.#setRemote({});
+    this.#share(this.replica.encode());
+    this.#exchangeSoon();
+  }
+
+  async #discard() {
+    const { device } = this.#context;
+    this.#abandon();
+    const isDeleted = await device.update(
+      this.#group,
+      (records) => new Map([...records].map(([id]) => [id, undefined])),
+    );
+    await device.write(this.#group, [], { discarded: true });
+    if (!isDeleted)
+      throw new QuipuError("STORAGE", "the stored copy could not be deleted", { key: this.key });
+  }
+
+  #abandon() {
+    this.#remote = { removed: true };
+    this.release();
+    this.#changed();
+  }
+
+  // The server
+
+  /** @param {{ delta?: string, error?: string }} event without these fields, it asks for an exchange */
+  #receive({ delta, error }) {
+    if (error) this.#setError(fromReply(error, this.key));
+    else if (delta === undefined) this.#exchangeSoon();
+    else if (this.#needsExchange || this.removed) return;
+    else if (!this.#incoming) this.#accept(fromBase64(delta));
+    else if (!this.#incoming.push(fromBase64(delta))) this.#exchangeSoon();
+  }
+
+  /** @param {Uint8Array} delta */
+  #accept(delta) {
+    if (this.#join(delta)) void this.#append(delta);
+  }
+
+  #exchangeSoon() {
+    this.#needsExchange = true;
+    this.#sender.wake();
+  }
+
+  async #send() {
+    if (this.removed) return;
+    const { generation } = this.#remote;
+    try {
+      if (this.#needsExchange || !this.#outgoing) await this.#exchange();
+      else if (this.#outgoing.deltas.length > 0) await this.#sendDeltas(this.#outgoing.deltas);
+    } catch (error) {
+      this.#outgoing = undefined;
+      if (!this.#unwatch) return;
+      // Another tab may have restored the state meanwhile.
+      if (!isRefusal(error) || generation !== this.#remote.generation) {
+        this.#needsExchange ||= !isRefusal(error);
+        throw error;
+      }
+      if (error.code === "REMOVED") this.#setRemote({ generation, removed: true });
+      else this.#setError(new QuipuError(error.code, error.message, { key: this.key, status: error.status }));
+    }
+  }
+
+  /** @param {Uint8Array[]} deltas */
+  async #sendDeltas(deltas) {
+    /** @type {Marker} */
+    const marker = [this.#page, this.#changes];
+    this.#outgoing = new DeltaQueue();
+    await this.#post({ delta: toBase64(this.#merge(deltas)) });
+    this.#confirm([marker]);
+  }
+
+  /** Fetches what this replica lacks, and then sends what the server lacks. */
+  async #exchange() {
+    const earlierError = this.error;
+    const version = await this.#pull();
+    const markers = [...this.#unsaved];
+    this.#outgoing = new DeltaQueue();
+    // Without local changes, the site may still lack something: it can lag, or be restored from a backup.
+    if (markers.length > 0 || !this.#isReadOnly) {
+      const delta = toBase64(version ? this.replica.since(fromBase64(version)) : this.replica.encode());
+      const isEmpty = delta === toBase64(this.#withEmpty((empty) => empty.encode()));
+      try {
+        if (!isEmpty) await this.#post({ delta });
+      } catch (error) {
+        this.#isReadOnly = isRefusal(error) && error.code === "NOPERM" && markers.length === 0;
+        if (!this.#isReadOnly) throw error;
+      }
+    }
+    this.#confirm(markers);
+    if (this.error === earlierError) this.#setError(undefined);
+  }
+
+  /** Joins what this replica lacks. Returns the server's version, unless the key is missing. */
+  async #pull() {
+    this.#needsExchange = false;
+    // Events may belong to a new state under the same key. Only the reply shows that.
+    const incoming = (this.#incoming = new DeltaQueue());
+    try {
+      const { delta, version } = await this.#post({ version: toBase64(this.replica.version()) });
+      if (delta) this.#accept(fromBase64(delta));
+      if (!this.#needsExchange) incoming.deltas.forEach((later) => this.#accept(later));
+      this.loaded = true;
+      return version;
+    } finally {
+      this.#incoming = undefined;
+      this.#changed();
+    }
+  }
+
+  /**
+   * @param {{ delta?: string, version?: string }} body
+   * @returns {Promise<{ delta?: string, version?: string }>}
+   */
+  async #post(body) {
+    const { generation } = this.#remote;
+    const reply = await this.#context.connection.post(`/v1/states/${encodeURIComponent(this.key)}`, {
+      ...body,
+      generation,
+    });
+    if (!this.#unwatch || !("news" in reply)) throw new Error("the reply is not valid, or no longer needed");
+    if (reply.generation && reply.generation !== this.#remote.generation)
+      this.#setRemote({ generation: reply.generation });
+    return reply;
+  }
+
+  /** @param {Marker[]} saved */
+  #confirm(saved) {
+    if (saved.length === 0) return;
+    this.#unmark(saved);
+    void this.#context.device.write(
+      this.#group,
+      saved.map((marker) => [idOf(marker), undefined]),
+      { saved },
+    );
+    this.#changed();
+  }
+}
+
+/**
+ * Returns an empty replica.
+ *
+ * @param {any} schema
+ * @returns {Replica}
+ */
+function createReplica(schema) {
+  let replica;
+  if (typeof schema === "function") replica = schema.prototype ? new schema() : schema();
+  else if (schema?.constructor === Object) replica = new Parts(schema);
+  if (replica?.observe) return replica;
+  throw new TypeError(
+    "schema must be a class of quipu-crdt, such as Cart, or parts, such as { title: Text }",
+  );
+}

@@ -1,0 +1,197 @@
+// The public interface of `quipu-crdt/client`. The build copies this file into the package.
+
+/**
+ * Returns a client of a Quipu cluster. It connects in the background, and works offline meanwhile.
+ *
+ * `sites` are the addresses of `quipu serve --http`, in the order of preference. The client moves to the next
+ * one when a site does not respond. Without a site, it only has storage and the other tabs.
+ */
+export declare function connect(sites: string | readonly string[], options?: Options): Client;
+
+/** Opens a state that is stored on this device and shared with its other tabs, without a server. */
+export declare function open<S extends Schema>(key: string, schema: S): Promise<State<S>>;
+
+export interface Options {
+  /**
+   * A token, or a function that fetches one. The function is called again when the server rejects the token.
+   */
+  token?: string | (() => string | Promise<string>);
+  /**
+   * The name of the IndexedDB database, or the directory in Node. `null` keeps everything in memory.
+   * The default is derived from the alphabetically first site. Give each user of a device their own name.
+   */
+  storage?: string | null;
+  /**
+   * Receives refused commands and all other errors that happen in the background. Default: `console.error`.
+   */
+  onError?: (error: QuipuError) => void;
+  /** The maximum size of the commands that wait for the server. Default: 1 MiB. */
+  maxOutboxBytes?: number;
+}
+
+/** An error of the server or of the client. */
+export declare class QuipuError extends Error {
+  constructor(code: string, message: string, details?: { key?: string; command?: string[]; status?: number });
+  /**
+   * The server's code, such as `NOPERM`, or `TOOOLD`, `OUTBOXFULL`, `STORAGE`, `TOKEN`, `TIMEOUT`, `CLOSED`.
+   */
+  readonly code: string;
+  readonly key?: string;
+  /** The command that was dropped, such as `["INCRBY", "likes", "1"]`. */
+  readonly command?: string[];
+  /** The HTTP status. */
+  readonly status?: number;
+}
+
+export interface Client {
+  /** True while the client receives events from a site. */
+  readonly online: boolean;
+  /** The site that the client uses, or tries next. */
+  readonly site: string | undefined;
+  /** True if the server has confirmed all commands, and all changes of the open states. */
+  readonly saved: boolean;
+  /** Calls `listener` when `online`, `site` or `saved` has changed. Returns a function that unsubscribes. */
+  subscribe(listener: () => void): () => void;
+  /** Opens a state of the library: a class such as `Cart`, or named parts such as `{ title: Text }`. */
+  open<S extends Schema>(key: string, schema: S): Promise<State<S>>;
+  /** Opens a counter of the server. */
+  counter(key: string): Promise<ServerCounter>;
+  /** Opens a set of the server. */
+  set(key: string): Promise<ServerSet>;
+  /** Opens a hash of the server. */
+  hash(key: string): Promise<ServerHash>;
+  /** Joins the clients that are present at a key. The key need not exist. */
+  presence<T = unknown>(key: string): Presence<T>;
+  /**
+   * Waits until all open keys are `loaded` and all changes are `saved`.
+   *
+   * Rejects if an open key or a waiting change is refused, or after `timeout` milliseconds (default: 30,000).
+   */
+  sync(timeout?: number): Promise<void>;
+  /** Disconnects. Unsaved changes stay in the storage, and the next client sends them. */
+  close(): Promise<void>;
+}
+
+/** The members that all open keys have. Opening a key again returns the same object. */
+export interface Handle<Value> {
+  readonly key: string;
+  /** The current value. It is the same object until it changes. */
+  readonly value: Value;
+  /** True once the server's value has arrived. Before that, `value` comes from this device's storage. */
+  readonly loaded: boolean;
+  /**
+   * True if the server has confirmed all changes made on this device. For a state without a server: if they
+   * are stored.
+   */
+  readonly saved: boolean;
+  /** The reason why the key is not synchronized, if the server refuses it. */
+  readonly error: QuipuError | undefined;
+  /** Calls `listener` after the value or a flag has changed. Returns a function that unsubscribes. */
+  subscribe(listener: (value: Value) => void): () => void;
+  /** Stops following the key. Its data stays in the storage. */
+  release(): void;
+}
+
+export interface ServerCounter extends Handle<number> {
+  /** Adds an integer, which may be negative (`INCRBY`). Default: 1. */
+  add(amount?: number): void;
+}
+
+/** A set of strings. The value is sorted. */
+export interface ServerSet extends Handle<readonly string[]> {
+  /** True if the set has more members than the server sends, which is about 1,000. */
+  readonly truncated: boolean;
+  has(member: string): boolean;
+  /** Adds a member (`SADD`). */
+  add(member: string): void;
+  /** Removes a member (`SREM`), also if another device adds it before the command arrives. */
+  delete(member: string): void;
+}
+
+export interface ServerHash extends Handle<Readonly<Record<string, string>>> {
+  /** True if the hash has more fields than the server sends, which is about 1,000. */
+  readonly truncated: boolean;
+  get(field: string): string | undefined;
+  /** Sets a field (`HSET`). */
+  set(field: string, value: string): void;
+  /** Adds an integer to a field (`HINCRBY`). Default: 1. */
+  add(field: string, amount?: number): void;
+  /** Removes a field (`HDEL`), also if another device sets it before the command arrives. */
+  delete(field: string): void;
+}
+
+export interface Presence<T = unknown> {
+  /** The other clients that have set a value. It is the same array until it changes. */
+  readonly value: readonly Peer<T>[];
+  /** Publishes this client's value: JSON of at most 4 kB. `null` withdraws it. */
+  set(value: T | null): void;
+  subscribe(listener: (peers: readonly Peer<T>[]) => void): () => void;
+  /** Leaves. */
+  release(): void;
+}
+
+export interface Peer<T = unknown> {
+  /** A random ID for each page load. */
+  readonly id: string;
+  /** The subject (`sub`) of the peer's token. Unlike `value`, the peer cannot choose it. */
+  readonly user?: string;
+  readonly value: T;
+}
+
+export interface Change {
+  delta: Uint8Array;
+  local: boolean;
+  origin: unknown;
+}
+
+/** The members of the library's classes that the client uses. */
+export interface Replica {
+  readonly value: unknown;
+  join(bytes: Uint8Array, origin?: unknown): boolean;
+  encode(): Uint8Array;
+  version(): Uint8Array;
+  since(version: Uint8Array): Uint8Array;
+  observe(listener: (change: Change) => void): () => void;
+  subscribe(listener: (value: unknown) => void): () => void;
+  free(): void;
+}
+
+/** A class of the library, or an arrow function that returns an empty replica. */
+export type Type = (new () => Replica) | (() => Replica);
+export type Schema = Type | Readonly<Record<string, Type>>;
+
+type Instance<T> = T extends new () => infer R ? R : T extends () => infer R ? R : never;
+type ValueOf<R> = R extends { readonly value: infer Value } ? Value : never;
+
+/** A state of named parts. Undo covers all of its texts. */
+type Named<S> = { readonly [Name in keyof S]: Instance<S[Name]> } & Omit<Replica, "value" | "subscribe"> & {
+    readonly value: { readonly [Name in keyof S]: ValueOf<Instance<S[Name]>> };
+    readonly id: string;
+    readonly hasGaps: boolean;
+    readonly canUndo: boolean;
+    readonly canRedo: boolean;
+    undo(): Uint8Array | undefined;
+    redo(): Uint8Array | undefined;
+    endStep(): void;
+    dropHistory(): void;
+  };
+
+export interface StateHandle<Value> extends Handle<Value> {
+  /**
+   * True if the key was deleted on the server. The state is not synchronized until `restore` or `discard`.
+   */
+  readonly removed: boolean;
+  /** Calls `listener` after each change of the state, and without `change` after a flag has changed. */
+  subscribe(listener: (value: Value, change?: Change) => void): () => void;
+  /** Uploads this device's copy of a removed state. */
+  restore(): void;
+  /** Deletes this device's copy, and releases the state in all tabs. The server is not changed. */
+  discard(): Promise<void>;
+}
+
+type Opened<R> = StateHandle<ValueOf<R>> & R;
+
+/** A replica that is stored and synchronized. */
+export type State<S extends Schema> = Opened<S extends Type ? Instance<S> : Named<S>>;
+
+export {};
