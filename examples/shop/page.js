@@ -1,0 +1,73 @@
+// The user interface of the shop. It reads `value`, calls `add` and `setQuantity`, and redraws in
+// `subscribe`.
+import { find, frame } from "../launcher/frame.js";
+import { cart, likesOf, server } from "./data.js";
+
+const PRODUCTS = [
+  { id: "sencha", name: "Sencha", about: "Green, fresh and grassy", cents: 850, hue: 110 },
+  { id: "assam", name: "Assam", about: "Black, strong and malty", cents: 620, hue: 22 },
+  { id: "oolong", name: "Oolong", about: "Roasted and sweet", cents: 1140, hue: 42 },
+  { id: "earl-grey", name: "Earl Grey", about: "Black, with bergamot", cents: 690, hue: 220 },
+  { id: "rooibos", name: "Rooibos", about: "Sweet, without caffeine", cents: 540, hue: 356 },
+  { id: "mint", name: "Mint", about: "Whole leaves, cooling", cents: 480, hue: 168 },
+];
+
+/** @typedef {typeof PRODUCTS[number]} Product */
+
+/** @param {number} cents */
+const price = (cents) => (cents / 100).toLocaleString("en", { style: "currency", currency: "EUR" });
+
+/**
+ * Appends a copy of a list's template to the list.
+ *
+ * @param {string} list
+ * @param {Product} product
+ */
+function addItem(list, product) {
+  const template = /** @type {HTMLTemplateElement} */ (find(`${list} template`));
+  const item = /** @type {HTMLElement} */ (find("li", template.content).cloneNode(true));
+  item.dataset.product = product.id;
+  item.style.setProperty("--hue", `${product.hue}`);
+  find("h3", item).textContent = product.name;
+  for (const button of item.querySelectorAll("button")) button.ariaLabel = `${button.title} ${product.name}`;
+  return find(list).appendChild(item);
+}
+
+/** @param {Product} product */
+async function showProduct(product) {
+  const item = addItem("#products", product);
+  find(".about", item).textContent = product.about;
+  find(".price", item).textContent = price(product.cents);
+  find(".add", item).onclick = () => cart.add(product.id);
+  const likes = await likesOf(product.id);
+  const show = () => (find("output", item).textContent = `${likes.value}`);
+  find(".like", item).onclick = () => likes.add(1);
+  likes.subscribe(show);
+  show();
+}
+
+// Each product has its line from the start, so that a button keeps the focus when the cart changes.
+const lines = PRODUCTS.map((product) => {
+  const line = addItem("#cart", product);
+  find(".more", line).onclick = () => cart.add(product.id);
+  find(".less", line).onclick = () => cart.setQuantity(product.id, cart.quantity(product.id) - 1);
+  find(".remove", line).onclick = () => cart.delete(product.id);
+  return line;
+});
+
+function showCart() {
+  let total = 0;
+  PRODUCTS.forEach(({ id, cents }, index) => {
+    const quantity = cart.quantity(id);
+    lines[index].hidden = quantity === 0;
+    find("output", lines[index]).textContent = `${quantity}`;
+    total += quantity * cents;
+  });
+  find("#empty").hidden = total > 0;
+  find("#total").textContent = price(total);
+}
+
+frame(server);
+cart.subscribe(showCart);
+showCart();
+await Promise.all(PRODUCTS.map(showProduct));
