@@ -21,6 +21,7 @@ mod bench_pauses;
 #[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 mod bench_server;
 mod binaries;
+mod browser;
 mod checksums;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
 mod clients;
@@ -109,6 +110,7 @@ Chores:
   record          Record what the last commit offers and stores, so that later commits keep it: once for each release
   npm             Build the npm package for JavaScript, and test it in Node and Chromium; `npm --bundlers` also tests it in
                   fresh projects with Vite, webpack, esbuild, Rollup and TypeScript (3 to 10 minutes)
+  example NAME    Build and start the example `shop` or `notes`: two pages at two sites, which also work offline
   web             Build the course in the browser, which `quipu learn --open` shows; `web --test` also tests it
                   (20 minutes)
   lint            Run ESLint, tsc, ruff and mypy
@@ -191,6 +193,8 @@ fn main() -> ExitCode {
         ["record"] => exit_code(record::release(&root())),
         ["npm"] => exit_code(npm::check(&root(), false)),
         ["npm", "--bundlers"] => exit_code(npm::check(&root(), true)),
+        ["example", name @ ("shop" | "notes")] => exit_code(browser::example(&root(), name)),
+        ["example", ..] => usage_error("the examples are `shop` and `notes`"),
         ["web"] => exit_code(web::build(&root())),
         ["web", "--test"] => exit_code(web::test(&root())),
         ["lint"] => exit_code(lint::check(&root()).map(|()| "no findings".to_owned())),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::command::{answers_version, run, run_quietly};
+use crate::steps::{QUIPU, build_quipu};
 use crate::wasm;
 
 /// The families of classes. Each gets a module of its own, so that a page loads only those that it uses.
@@ -15,7 +16,9 @@ const FAMILIES: [&str; 7] = ["cart", "counters", "document", "maps", "registers"
 pub(crate) fn check(root: &Path, bundlers: bool) -> Result<String, String> {
     require("chromium", "tested")?;
     build(root)?;
-    run(npm(root).arg("test"))?;
+    // The tests of the client start sites.
+    build_quipu(root)?;
+    run(npm(root).arg("test").env("QUIPU", root.join(QUIPU)))?;
     if bundlers {
         run(npm(root).args(["run", "test:bundlers"]))?;
     }

@@ -12,8 +12,8 @@ use crate::checksums::Inputs;
 use crate::command::{cargo, cores, run};
 use crate::tools::Plan;
 use crate::{
-    binaries, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, runtimes, soak,
-    study, web,
+    binaries, browser, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, runtimes,
+    soak, study, web,
 };
 
 /// The program that the step `build` makes.
@@ -35,7 +35,7 @@ const fn step(name: &'static str, what: &'static str, check: fn(&Path) -> Result
 }
 
 /// The steps of every run. Those that mostly wait for real processes start early, beside the tests.
-const ALWAYS: [Step; 13] = [
+const ALWAYS: [Step; 14] = [
     step("tools", "List what the steps lack, ask on a terminal, and install it", tools),
     step("format", "cargo fmt --check", format),
     step("build", "Compile all tests and programs with Clippy; fail on any warning", binaries::build),
@@ -48,6 +48,11 @@ const ALWAYS: [Step; 13] = [
         "end-to-end",
         "Judge real processes: maelstrom-counter, examples/nodes, examples/views",
         end_to_end::check,
+    ),
+    step(
+        "browser",
+        "Test the JavaScript client in Node and Chromium; its states and examples if they have changed",
+        browser::check_if_changed,
     ),
     step("lint", "ESLint, tsc, ruff and mypy", lint::check),
     step(
@@ -68,13 +73,18 @@ const ALWAYS: [Step; 13] = [
 ];
 
 /// The additional steps of `--all`, for releases. Each takes minutes.
-const RELEASE: [Step; 14] = [
+const RELEASE: [Step; 15] = [
     step(
         "lessons",
         "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
         lessons::check,
     ),
     step("runtimes", "Run a Go and a Rust program in virtual time; needs Go", runtimes::check),
+    step(
+        "examples",
+        "Build the npm package, and run all tests of the client, changed or not",
+        browser::check,
+    ),
     step("study", "Compare docs/compare with the report of `quipu compare`", study::check),
     step("clippy", "Clippy on all targets with all features", clippy),
     step("docs", "cargo doc on all crates, with warnings denied; `promises` covers the public ones", docs),

@@ -16,10 +16,11 @@ use crate::command::{answers_version, cargo, run, run_quietly};
 pub(crate) type Program = (&'static str, &'static str);
 
 /// Programs that the tests start.
-const PROGRAMS: [Program; 11] = [
+const PROGRAMS: [Program; 12] = [
     ("python3", "python3"),
     ("node", "nodejs"),
     ("npm", "npm"),
+    ("chromium", "chromium"),
     ("cc", "gcc libc6-dev"),
     ("git", "git"),
     ("curl", "curl"),

@@ -1,0 +1,13 @@
+// A page with only a counter.
+import { connect } from "quipu-crdt/client";
+
+const server = connect(document.body.dataset.sites.split(","), {
+  token: async () => (await fetch("/token")).text(),
+});
+const likes = await server.counter(`likes:${location.search}`);
+const show = () => (document.querySelector("output").textContent = likes.value);
+document.querySelector("button").onclick = () => likes.add();
+likes.subscribe(show);
+show();
+navigator.serviceWorker.register("/service-worker.js");
+Object.assign(window, { server, likes });

@@ -1,0 +1,94 @@
+// `examples/notes` in two browsers at two sites. This test needs the built package.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { application } from "../../../examples/notes/server.js";
+import { codeLines } from "../../bench/browsers/lines.js";
+import { loseNextReply, profile, start, tab } from "./pages.js";
+import { eventually, redis } from "./support.js";
+
+const { browser, pages, sites } = await start(application);
+const [paris, tokyo] = sites;
+
+const status = (page) => page.locator("#status").textContent();
+const peers = (page) => page.locator("#peers li").allTextContents();
+const shown = async (page) => ({
+  title: await page.locator("input").inputValue(),
+  body: await page.locator("textarea").inputValue(),
+});
+const stored = async (site) => JSON.parse((await redis(site, "QUIPU.STATE", "GET", "note:trip")) || "null");
+
+async function type(page, field, place, text) {
+  await page.locator(`${field}:enabled`).press(place);
+  await page.keyboard.type(text);
+}
+
+test("the data code has at most 30 lines", () =>
+  assert.ok(codeLines(new URL("data.js", application.directory)) <= 30));
+
+test("a note survives a lost reply, an offline reload and a killed site, and undo keeps the other's words", async (t) => {
+  const ada = await tab(await profile(t, browser), pages[0]);
+  const ken = await tab(await profile(t, browser), pages[1]);
+  const everywhere = (title, body) =>
+    eventually(
+      () => Promise.all([shown(ada), shown(ken), stored(paris), stored(tokyo)]),
+      Array(4).fill({ title, body }),
+    );
+  await eventually(() => Promise.all([ada, ken].map(peers)), [["Ken"], ["Ada"]]);
+
+  const loss = await loseNextReply(ada, "/v1/states/");
+  await type(ada, "input", "End", "Trip");
+  await type(ada, "textarea", "End", "a map");
+  await everywhere("Trip", "a map");
+  assert.equal(loss.status, 200);
+  await eventually(() => peers(ken), ["Ada, line 1"]);
+
+  await ada.context().setOffline(true);
+  await type(ada, "textarea", "Home", "Pack ");
+  await ada.reload();
+  await eventually(() => shown(ada), { title: "Trip", body: "Pack a map" });
+  await eventually(() => status(ada), "Offline, with unsaved changes");
+  await eventually(() => peers(ken), []);
+
+  await tokyo.kill();
+  await type(ken, "textarea", "End", " and tea");
+  await eventually(() => status(ken), "Saved at paris");
+  await ada.context().setOffline(false);
+  await tokyo.start();
+  await everywhere("Trip", "Pack a map and tea");
+
+  await type(ada, "textarea", "End", "!");
+  await everywhere("Trip", "Pack a map and tea!");
+  await ken.getByRole("button", { name: "Undo" }).click();
+  await eventually(async () =>
+    /^Pack a map( and te| and t| and | and| an| a| )?!$/.test((await stored(paris)).body),
+  );
+  await ken.getByRole("button", { name: "Redo" }).click();
+  await everywhere("Trip", "Pack a map and tea!");
+});
+
+test("two offline tabs keep each other's keystrokes through a compaction", async (t) => {
+  const context = await profile(t, browser);
+  const tabs = [await tab(context, pages[0]), await tab(context, pages[0])];
+  await eventually(async () => (await Promise.all(tabs.map(status))).every((text) => /^Saved/.test(text)));
+  await context.setOffline(true);
+  const typeMany = (field, letter) => {
+    for (let count = 0; count < 510; count++) {
+      field.setRangeText(letter, 0, 0, "end");
+      field.dispatchEvent(new InputEvent("input"));
+    }
+  };
+  await Promise.all(tabs.map((page, index) => page.locator("textarea").evaluate(typeMany, `${index}`)));
+  const counts = ({ body }) => ["0", "1"].map((letter) => body.split(letter).length - 1);
+  for (const page of tabs) await eventually(async () => counts(await shown(page)), [510, 510]);
+  await tabs[0].close();
+  await tabs[1].reload();
+  await eventually(async () => counts(await shown(tabs[1])), [510, 510]);
+  const records = await tabs[1].evaluate(async () => {
+    const result = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
+    const database = await result(indexedDB.open((await indexedDB.databases())[0].name));
+    return result(database.transaction("records").objectStore("records").count());
+  });
+  assert.ok(records < 500, `${records} records`);
+  await context.setOffline(false);
+  await eventually(async () => counts((await stored(tokyo)) ?? { body: "" }), [510, 510]);
+});

@@ -1,0 +1,246 @@
+// States of the library in Node, against real sites. These tests need the built package.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync, symlinkSync } from "node:fs";
+import { createRequire } from "node:module";
+import { after, describe, test } from "node:test";
+import { Cart, Text } from "quipu-crdt";
+import { Site, TOKEN_SECRET } from "../../../examples/launcher/site.js";
+import { device, eventually, network, newStorage, redis, tokenFor } from "./support.js";
+
+const [paris, tokyo] = await Site.startCluster(["paris", "tokyo"]);
+after(() => Promise.all([paris.kill(), tokyo.kill()]));
+
+const lines = (value) => Object.fromEntries(value.map(({ product, quantity }) => [product, quantity]));
+const stored = async (site, key) => JSON.parse((await redis(site, "QUIPU.STATE", "GET", key)) || "null");
+
+describe("states", { concurrency: true }, () => {
+  test("offline changes survive a restart, and merge with those of another site", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    const first = device(t, link, { storage });
+    const [before, theirs] = [await first.open("cart", Cart), await device(t, tokyo).open("cart", Cart)];
+    before.add("milk", 2);
+    await eventually(() => lines(theirs.value), { milk: 2 });
+    link.cut();
+    before.delete("milk");
+    before.add("tea");
+    await first.close();
+    theirs.add("milk");
+
+    const second = device(t, link, { storage });
+    const cart = await second.open("cart", Cart);
+    assert.deepEqual([lines(cart.value), cart.saved, cart.loaded], [{ tea: 1 }, false, false]);
+    link.isDown = false;
+    await second.sync();
+    await eventually(
+      () => [lines(cart.value), lines(theirs.value)],
+      [
+        { milk: 1, tea: 1 },
+        { milk: 1, tea: 1 },
+      ],
+    );
+    assert.deepEqual(lines((await stored(tokyo, "cart")).lines), { milk: 1, tea: 1 });
+    await second.close();
+    link.cut();
+    assert.equal((await device(t, link, { storage }).open("cart", Cart)).saved, true);
+  });
+
+  test("saved is true only after the server has confirmed the last change", async (t) => {
+    const link = await network(t, paris);
+    const client = device(t, link);
+    const text = await client.open("saved", Text);
+    await client.sync();
+    assert.equal(await redis(paris, "EXISTS", "saved"), "0");
+    const confirmed = [];
+    text.subscribe((value) => text.saved && confirmed.push(value));
+    link.holding = "replies";
+    text.insert(0, "a");
+    await eventually(() => stored(paris, "saved"), "a");
+    text.insert(1, "b");
+    text.insert(2, "c");
+    link.lose = () => "request";
+    link.release();
+    await eventually(() => client.online, false);
+    assert.equal(text.saved, false);
+    link.lose = () => undefined;
+    await client.sync();
+    assert.deepEqual([confirmed, await stored(paris, "saved")], [["abc"], "abc"]);
+  });
+
+  test("two typists converge on a network that loses requests and replies", async (t) => {
+    let seed = 7;
+    const random = (limit) => (seed = (seed * 48271) % 2147483647) % limit;
+    const links = [await network(t, paris), await network(t, tokyo)];
+    for (const link of links) link.lose = () => ["request", "reply"][random(10)];
+    const clients = [device(t, links), device(t, [...links].reverse())];
+    const notes = await Promise.all(
+      clients.map((client) => client.open("typed", { title: Text, body: Text })),
+    );
+    for (let step = 0; step < 150; step++) {
+      const text = notes[random(2)][random(4) ? "body" : "title"];
+      const at = random(text.value.length + 1);
+      if (at > 0 && random(4) === 0) text.delete(at - 1, at);
+      else text.insert(at, "abcdef"[random(6)]);
+      await new Promise((resolve) => setTimeout(resolve, random(10)));
+    }
+    await Promise.all(clients.map((client) => client.sync()));
+    await eventually(() => JSON.stringify(notes[0].value) === JSON.stringify(notes[1].value));
+    await eventually(() => stored(tokyo, "typed"), { ...notes[0].value });
+  });
+
+  test("a site that stops responding is left", async (t) => {
+    const link = await network(t, paris);
+    const client = device(t, [link, tokyo]);
+    const text = await client.open("frozen", Text);
+    await client.sync();
+    link.holding = "replies";
+    text.insert(0, "a");
+    await client.sync();
+    assert.equal(client.site, tokyo.url);
+  });
+
+  test("a value stays the same object through a reconnection", async (t) => {
+    const link = await network(t, paris);
+    const client = device(t, link);
+    const cart = await client.open("same", Cart);
+    assert.equal(await client.open("same", Cart), cart);
+    cart.add("milk");
+    const { value } = cart;
+    await client.sync();
+    link.cut();
+    const posts = link.posts.length;
+    link.isDown = false;
+    await eventually(() => link.posts.length > posts);
+    await client.sync();
+    assert.equal(cart.value, value);
+    cart.add("tea");
+    assert.equal(cart.value[0], value[0]);
+  });
+
+  test("a deleted key is not uploaded again until the application restores it", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    const client = device(t, link, { storage });
+    const cart = await client.open("deleted", Cart);
+    cart.add("milk");
+    await client.sync();
+    link.cut();
+    await redis(paris, "DEL", "deleted");
+    cart.add("tea");
+    link.isDown = false;
+    await assert.rejects(client.sync(), { code: "REMOVED" });
+    await client.close();
+
+    const later = device(t, link, { storage });
+    const again = await later.open("deleted", Cart);
+    assert.deepEqual([again.removed, await redis(paris, "EXISTS", "deleted")], [true, "0"]);
+    again.restore();
+    await later.sync();
+    assert.deepEqual(lines((await stored(paris, "deleted")).lines), { milk: 1, tea: 1 });
+  });
+
+  test("a new state under a deleted key does not mix with the old one, which all tabs discard", async (t) => {
+    const storage = newStorage();
+    const [client, tab] = [device(t, paris, { storage }), device(t, paris, { storage })];
+    const [cart, inTab] = [await client.open("replaced", Cart), await tab.open("replaced", Cart)];
+    cart.add("old");
+    await client.sync();
+    await redis(paris, "DEL", "replaced");
+    const other = device(t, paris);
+    (await other.open("replaced", Cart)).add("new");
+    await other.sync();
+    await eventually(() => [cart.removed, inTab.removed], [true, true]);
+    assert.deepEqual(lines(cart.value), { old: 1 });
+    await cart.discard();
+    await eventually(async () => lines((await tab.open("replaced", Cart)).value), { new: 1 });
+  });
+
+  test("a tab sends the change of a tab that has closed", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    link.cut();
+    const [closing, staying] = [device(t, link, { storage }), device(t, paris, { storage })];
+    const text = await staying.open("tabs", Text);
+    await staying.sync();
+    (await closing.open("tabs", Text)).insert(0, "hello");
+    await closing.close();
+    await eventually(() => [text.value, text.saved], ["hello", false]);
+    await staying.sync();
+    assert.equal(await stored(paris, "tabs"), "hello");
+  });
+
+  test("a reader follows a state, and its own change is refused", async (t) => {
+    const writer = await device(t, paris).open("read", Text);
+    writer.insert(0, "a");
+    await eventually(() => writer.saved);
+    const client = device(t, paris, { token: tokenFor({ read: ["read"] }) });
+    const text = await client.open("read", Text);
+    await client.sync();
+    writer.insert(1, "b");
+    await eventually(() => text.value, "ab");
+    assert.deepEqual(client.errors, []);
+    text.insert(0, "!");
+    await assert.rejects(client.sync(), { code: "NOPERM", key: "read" });
+    writer.insert(2, "c");
+    await eventually(() => [text.value, text.saved], ["!abc", false]);
+  });
+
+  test("a state that is too large is saved after it has shrunk", async (t) => {
+    const client = device(t, paris);
+    const cart = await client.open("large", Cart);
+    const product = randomBytes(600_000).toString("hex");
+    cart.add(product);
+    await assert.rejects(client.sync(), { code: "TOOLARGE" });
+    cart.delete(product);
+    cart.add("milk");
+    await eventually(() => [cart.saved, cart.error], [true, undefined]);
+    assert.deepEqual(lines((await stored(paris, "large")).lines), { milk: 1 });
+  });
+
+  test("another type is an error, on the server and in the storage", async (t) => {
+    const storage = newStorage();
+    const client = device(t, paris, { storage });
+    const cart = await client.open("typed cart", Cart);
+    cart.add("milk");
+    await client.sync();
+    const other = device(t, paris);
+    await other.open("typed cart", Text);
+    await assert.rejects(other.sync(), { code: "WRONGTYPE" });
+    cart.release();
+    await assert.rejects(client.open("typed cart", Text), { code: "WRONGTYPE" });
+    await assert.rejects(client.open("parts", { saved: Text }), /cannot be named "saved"/);
+  });
+
+  test("compaction keeps the deltas of other processes, and parts of a later release", async (t) => {
+    const storage = newStorage();
+    const later = device(t, [], { storage });
+    const full = await later.open("long", { body: Text, tags: Text });
+    full.tags.insert(0, "kept");
+    await later.close();
+    const client = device(t, [], { storage });
+    const note = await client.open("long", { body: Text });
+    // With another name for the directory, a client sends no messages to this one, like another process.
+    const other = device(t, [], { storage: aliasOf(storage) });
+    (await other.open("long", { body: Text })).body.insert(0, "!");
+    await other.close();
+    for (let count = 0; count < 600; count++) note.body.insert(0, "a");
+    await client.sync();
+    assert.equal(note.body.value.length, 600);
+    assert.ok(readdirSync(storage, { recursive: true }).length < 120);
+    const { value } = await device(t, [], { storage }).open("long", { body: Text, tags: Text });
+    assert.deepEqual([value.body.length, value.tags], [601, "kept"]);
+  });
+
+  test("the client works with require", async (t) => {
+    const require = createRequire(import.meta.url);
+    const token = require("quipu-crdt/token").sign(TOKEN_SECRET, { write: ["required"] });
+    const client = require("quipu-crdt/client").connect(paris.url, { token, storage: null });
+    t.after(() => client.close());
+    (await client.open("required", { title: require("quipu-crdt").Text })).title.insert(0, "CommonJS");
+    await client.sync();
+    assert.deepEqual(await stored(paris, "required"), { title: "CommonJS" });
+  });
+});
+
+function aliasOf(directory) {
+  symlinkSync(directory, `${directory}-alias`);
+  return `${directory}-alias`;
+}
