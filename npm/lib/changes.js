@@ -9,7 +9,7 @@
  * @returns {Replacement[]}
  */
 export function fromEdits(edits) {
-  if (edits.length < 2) return edits.map(({ at, remove, insert }) => ({ from: at, to: at + remove, insert }));
+  if (edits.length < 2) return edits.map((edit) => ({ from: edit.at, to: edit.at + edit.remove, insert: edit.insert }));
   const half = edits.length >> 1;
   return compose(fromEdits(edits.slice(0, half)), fromEdits(edits.slice(half)));
 }
@@ -25,14 +25,17 @@ export function fromEdits(edits) {
 export function compose(first, second) {
   /** @type {Replacement[]} */
   const result = [];
-  let [i, j, shift] = [0, 0, 0];
+  let i = 0;
+  let j = 0;
+  let shift = 0;
   const firstStart = () => (first[i]?.from ?? Infinity) + shift;
   const nextStart = () => Math.min(firstStart(), second[j]?.from ?? Infinity);
   while (nextStart() < Infinity) {
     let end = nextStart();
     const from = end - shift;
-    // `rest` is text of `first` that ends at `end`, and that `second` may still cut.
-    let [insert, rest] = ["", ""];
+    let insert = "";
+    // Text of `first` that ends at `end`, and that `second` may still cut.
+    let rest = "";
     while (nextStart() <= end) {
       const start = firstStart();
       if (start === nextStart()) {
@@ -41,7 +44,8 @@ export function compose(first, second) {
         end = Math.max(end, start + earlier.insert.length);
         shift += earlier.insert.length - (earlier.to - earlier.from);
       } else {
-        const [later, restStart] = [second[j++], end - rest.length];
+        const later = second[j++];
+        const restStart = end - rest.length;
         insert += rest.slice(0, later.from - restStart) + later.insert;
         rest = rest.slice(later.to - restStart);
         end = Math.max(end, later.to);
@@ -61,10 +65,10 @@ export function compose(first, second) {
  */
 export function mapPlace(place, changes, goesAfter) {
   let shift = 0;
-  for (const { from, to, insert } of changes) {
-    if (from > place || (from === place && !goesAfter)) break;
-    if (to > place) return from + shift + (goesAfter ? insert.length : 0);
-    shift += insert.length - (to - from);
+  for (const change of changes) {
+    if (change.from > place || (change.from === place && !goesAfter)) break;
+    if (change.to > place) return change.from + shift + (goesAfter ? change.insert.length : 0);
+    shift += change.insert.length - (change.to - change.from);
   }
   return place + shift;
 }
@@ -76,12 +80,12 @@ export function mapPlace(place, changes, goesAfter) {
  * @param {Replacement[]} others
  */
 export function rebase(changes, others) {
-  return changes.flatMap(({ from, to, insert }) => {
-    const at = mapPlace(from, others, false);
-    const pieces = [{ from: at, to: at, insert }];
-    let start = from;
-    for (const other of [...others, { from: to, to }]) {
-      const length = Math.min(to, other.from) - start;
+  return changes.flatMap((change) => {
+    const at = mapPlace(change.from, others, false);
+    const pieces = [{ from: at, to: at, insert: change.insert }];
+    let start = change.from;
+    for (const other of [...others, { from: change.to, to: change.to }]) {
+      const length = Math.min(change.to, other.from) - start;
       if (length > 0) {
         const moved = mapPlace(start, others, true);
         pieces.push({ from: moved, to: moved + length, insert: "" });

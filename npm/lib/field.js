@@ -23,7 +23,7 @@ class Layout {
   constructor(text, field) {
     const hidden = field.localName === "textarea" ? /\r(?=\n)/g : /[\r\n]/g;
     /** The places of the characters that the field leaves out, ascending. */
-    this.hidden = Array.from(text.matchAll(hidden), ({ index }) => index);
+    this.hidden = Array.from(text.matchAll(hidden), (match) => match.index);
     this.shown = text.replace(hidden, "").replace(/\r/g, "\n");
   }
 
@@ -102,34 +102,35 @@ export class Binding {
    *
    * @param {TextChange} change
    */
-  update({ changes, selection, origin }) {
-    this.missed = compose(this.missed, changes);
+  update(change) {
+    this.missed = compose(this.missed, change.changes);
     if (this.isComposing) return;
-    if (origin === this.field) return this.showTyped(changes);
-    this.show(selection ?? mapSelection(this.selection(), this.missed));
+    if (change.origin === this.field) return this.showTyped(change.changes);
+    this.show(change.selection ?? mapSelection(this.selection(), this.missed));
     // An undo may apply to another text of the state than the one that has the focus.
-    const focused = selection && bindings.get(this.field.ownerDocument.activeElement ?? this.field)?.text;
+    const focused = change.selection && bindings.get(this.field.ownerDocument.activeElement ?? this.field)?.text;
     if (focused && focused !== this.text && focused[siblings] === this.text[siblings]) this.field.focus();
   }
 
   /** Applies what the user has changed in the field to the text. */
   commit() {
-    const { text, field, layout, missed, before } = this;
+    const layout = this.layout;
+    const missed = this.missed;
     /** @type {Replacement[]} */
-    const typed = text[core].difference(layout.shown, field.value, field.selectionEnd ?? 0);
-    const changes = typed.map(({ from, to, insert }) => ({ from: layout.toText(from), to: layout.toText(to), insert }));
-    const selection = before && mapSelection(before, missed);
+    const typed = this.text[core].difference(layout.shown, this.field.value, this.field.selectionEnd ?? 0);
+    const changes = typed.map((change) => ({ ...change, from: layout.toText(change.from), to: layout.toText(change.to) }));
+    const selection = this.before && mapSelection(this.before, missed);
     this.before = undefined;
-    text.edit(missed.length > 0 ? rebase(changes, missed) : changes, { selection, origin: field });
+    this.text.edit(missed.length > 0 ? rebase(changes, missed) : changes, { selection, origin: this.field });
     // An edit without an effect causes no update, and the field would still lack the missed changes.
     if (this.missed.length > 0) this.show(selection ?? mapSelection(this.selection(), missed));
   }
 
   /** The field's selection, as places in the text of `layout`. */
   selection() {
-    const { selectionStart, selectionEnd, selectionDirection } = this.field;
-    const [start, end] = [selectionStart, selectionEnd].map((place) => this.layout.toText(place ?? 0));
-    return selectionDirection === "backward" ? { anchor: end, head: start } : { anchor: start, head: end };
+    const start = this.layout.toText(this.field.selectionStart ?? 0);
+    const end = this.layout.toText(this.field.selectionEnd ?? 0);
+    return this.field.selectionDirection === "backward" ? { anchor: end, head: start } : { anchor: start, head: end };
   }
 
   /**
@@ -140,9 +141,10 @@ export class Binding {
   showTyped(changes) {
     const layout = new Layout(this.text.value, this.field);
     if (layout.shown === this.field.value) {
-      [this.layout, this.missed] = [layout, []];
+      this.layout = layout;
+      this.missed = [];
     } else {
-      const last = changes.filter(({ insert }) => insert).pop() ?? changes[0];
+      const last = changes.filter((change) => change.insert).pop() ?? changes[0];
       const caret = mapPlace(last?.to ?? 0, changes, true);
       this.show({ anchor: caret, head: caret });
     }
@@ -153,15 +155,16 @@ export class Binding {
    *
    * @param {TextSelection} selection places in the current text
    */
-  show({ anchor, head }) {
-    const { field } = this;
-    const { scrollTop, scrollLeft } = field;
-    const layout = new Layout(this.text.value, field);
-    [this.layout, this.missed] = [layout, []];
-    field.value = layout.shown;
-    const [start, end] = [Math.min(anchor, head), Math.max(anchor, head)].map((place) => layout.toField(place));
-    field.setSelectionRange(start, end, head < anchor ? "backward" : "forward");
-    Object.assign(field, { scrollTop, scrollLeft });
+  show(selection) {
+    const field = this.field;
+    const scroll = { scrollTop: field.scrollTop, scrollLeft: field.scrollLeft };
+    this.layout = new Layout(this.text.value, field);
+    this.missed = [];
+    field.value = this.layout.shown;
+    const anchor = this.layout.toField(selection.anchor);
+    const head = this.layout.toField(selection.head);
+    field.setSelectionRange(Math.min(anchor, head), Math.max(anchor, head), head < anchor ? "backward" : "forward");
+    Object.assign(field, scroll);
   }
 }
 
@@ -171,10 +174,10 @@ export class Binding {
  * @param {TextSelection} selection
  * @param {Replacement[]} changes
  */
-function mapSelection({ anchor, head }, changes) {
-  const end = mapPlace(Math.max(anchor, head), changes, false);
-  const start = Math.min(end, mapPlace(Math.min(anchor, head), changes, true));
-  return anchor < head ? { anchor: start, head: end } : { anchor: end, head: start };
+function mapSelection(selection, changes) {
+  const end = mapPlace(Math.max(selection.anchor, selection.head), changes, false);
+  const start = Math.min(end, mapPlace(Math.min(selection.anchor, selection.head), changes, true));
+  return selection.anchor < selection.head ? { anchor: start, head: end } : { anchor: end, head: start };
 }
 
 /**
@@ -182,11 +185,11 @@ function mapSelection({ anchor, head }, changes) {
  *
  * @param {KeyboardEvent & InputEvent} event
  */
-function historyCommand({ type, inputType, key, code, ctrlKey, metaKey, shiftKey, altKey }) {
-  if (type === "beforeinput") return { historyUndo: "undo", historyRedo: "redo" }[inputType];
-  if (type !== "keydown" || !(ctrlKey || metaKey) || altKey) return undefined;
+function historyCommand(event) {
+  if (event.type === "beforeinput") return { historyUndo: "undo", historyRedo: "redo" }[event.inputType];
+  if (event.type !== "keydown" || !(event.ctrlKey || event.metaKey) || event.altKey) return undefined;
   // On a keyboard without Latin letters, the shortcuts are where an American keyboard has them.
-  const letter = (key > "\u024f" ? code.replace("Key", "") : key).toLowerCase();
-  if (letter === "z") return shiftKey ? "redo" : "undo";
-  return letter === "y" && ctrlKey ? "redo" : undefined;
+  const letter = (event.key > "\u024f" ? event.code.replace("Key", "") : event.key).toLowerCase();
+  if (letter === "z") return event.shiftKey ? "redo" : "undo";
+  return letter === "y" && event.ctrlKey ? "redo" : undefined;
 }

@@ -3,13 +3,14 @@
 const HEAD = [1, 19];
 
 /**
- * @param {[name: string, bytes: Uint8Array][]} parts
+ * @param {string[]} names
+ * @param {(name: string) => Uint8Array} bytesOf the encoding of each part
  * @returns {Uint8Array}
  */
-export function encodeNamed(parts) {
+export function encodeNamed(names, bytesOf) {
   const encoder = new TextEncoder();
-  const fields = parts.map(([name, bytes]) => [encoder.encode(name), bytes]).sort(([one], [other]) => compare(one, other));
-  const chunks = [HEAD, leb128(parts.length), ...fields.flat().flatMap((field) => [leb128(field.length), field])];
+  const fields = names.map((name) => [encoder.encode(name), bytesOf(name)]).sort((one, other) => compare(one[0], other[0]));
+  const chunks = [HEAD, leb128(names.length), ...fields.flat().flatMap((field) => [leb128(field.length), field])];
   const bytes = new Uint8Array(chunks.reduce((length, chunk) => length + chunk.length, 0));
   let at = 0;
   for (const chunk of chunks) {

@@ -20,15 +20,16 @@ export class Parts extends Observable {
     }
     /** @type {{ parts: Map<string, any>, texts: any[], value: Record<string, unknown> | undefined }} */
     this[members] = { parts: new Map(), texts: [], value: undefined };
-    for (const [key, type] of Object.entries(shape)) {
+    for (const key of Object.keys(shape)) {
+      const type = shape[key];
       if (key in this) throw new TypeError(`shape: a part cannot be named "${key}", which is a member of Parts; rename it`);
       check.callback(`shape.${key}`, type);
       const part = typeof type.prototype?.join === "function" ? new type(name, incarnation) : type(name, incarnation);
       if (!part?.[core] || part[parent]) throw check.wrong(`shape.${key}`, part, "a new replica of a class other than Parts");
-      part[parent] = (/** @type {import("./types.js").Change} */ { delta, local, origin }) => {
-        const whole = encodeNamed([[key, delta]]);
-        this[announce]({ delta: whole, local, origin });
-        return whole;
+      part[parent] = (/** @type {import("./types.js").Change} */ change) => {
+        const delta = encodeNamed([key], () => change.delta);
+        this[announce]({ delta, local: change.local, origin: change.origin });
+        return delta;
       };
       part[shareHistory]?.(this[members].texts);
       this[members].parts.set(key, part);
@@ -42,10 +43,11 @@ export class Parts extends Observable {
   }
 
   get value() {
-    const { parts, value: old } = this[members];
-    const fields = Array.from(parts, ([key, part]) => [key, part.value]);
-    if (old && fields.every(([key, value]) => Object.is(old[key], value))) return old;
-    return (this[members].value = Object.fromEntries(fields));
+    const parts = this[members].parts;
+    const old = this[members].value;
+    const keys = [...parts.keys()];
+    if (old && keys.every((key) => Object.is(old[key], parts.get(key).value))) return old;
+    return (this[members].value = Object.fromEntries(keys.map((key) => [key, parts.get(key).value])));
   }
 
   get hasGaps() {
@@ -68,12 +70,13 @@ export class Parts extends Observable {
    */
   join(bytes, origin) {
     const whole = check.bytes("bytes", bytes);
-    const { parts } = this[members];
-    const known = [...decodeNamed(whole)].filter(([key]) => parts.has(key));
+    const parts = this[members].parts;
+    const deltas = decodeNamed(whole);
+    const known = [...deltas.keys()].filter((key) => parts.has(key));
     // The first join checks its own bytes. No other may fail after it.
-    for (const [key, delta] of known.slice(1)) parts.get(key)[core].check(delta);
-    for (const [key, delta] of known) parts.get(key)[merge](delta);
-    const hasNews = known.filter(([key, delta]) => parts.get(key)[record]({ delta, local: false, origin })).length > 0;
+    for (const key of known.slice(1)) parts.get(key)[core].check(deltas.get(key));
+    for (const key of known) parts.get(key)[merge](deltas.get(key));
+    const hasNews = known.filter((key) => parts.get(key)[record]({ delta: deltas.get(key), local: false, origin })).length > 0;
     if (hasNews) this[announce]({ delta: whole, local: false, origin });
     deliver();
     return hasNews;
@@ -85,19 +88,17 @@ export class Parts extends Observable {
   }
 
   encode() {
-    return encodeNamed(Array.from(this[members].parts, ([key, part]) => [key, part.encode()]));
+    return encodeParts(this[members].parts, (part) => part.encode());
   }
 
   version() {
-    return encodeNamed(Array.from(this[members].parts, ([key, part]) => [key, part.version()]));
+    return encodeParts(this[members].parts, (part) => part.version());
   }
 
   /** @param {unknown} version */
   since(version) {
     const versions = decodeNamed(check.bytes("version", version));
-    return encodeNamed(Array.from(this[members].parts, ([key, part]) => {
-      return [key, versions.has(key) ? part.since(versions.get(key)) : part.encode()];
-    }));
+    return encodeParts(this[members].parts, (part, key) => (versions.has(key) ? part.since(versions.get(key)) : part.encode()));
   }
 
   /** @returns {Uint8Array | undefined} */
@@ -121,4 +122,12 @@ export class Parts extends Observable {
   free() {
     for (const part of this[members].parts.values()) part.free();
   }
+}
+
+/**
+ * @param {Map<string, any>} parts
+ * @param {(part: any, key: string) => Uint8Array} encode
+ */
+function encodeParts(parts, encode) {
+  return encodeNamed([...parts.keys()], (key) => encode(parts.get(key), key));
 }

@@ -1,4 +1,6 @@
 // The base of all classes. `wrappers.js` generates the subclasses, with the methods of each type.
+//
+// The files in this directory use no destructuring, which esbuild refuses to build for Safari 14.
 import * as check from "./checks.js";
 import { Observable, announce, deliver } from "./observable.js";
 import { reuse } from "./reuse.js";
@@ -93,11 +95,11 @@ export class Replica extends Observable {
    * @param {string} name
    */
   [cached](name) {
-    const { revision, values } = this[cache];
-    const old = values.get(name);
+    const revision = this[cache].revision;
+    const old = this[cache].values.get(name);
     if (old?.revision === revision) return old.value;
     const value = reuse(old?.value, this[core][name]);
-    values.set(name, { revision, value });
+    this[cache].values.set(name, { revision, value });
     return value;
   }
 }

@@ -43,10 +43,10 @@ export class Editable extends Replica {
   edit(changes, options) {
     const list = replacements(changes);
     if (typeof (options ?? {}) !== "object") throw check.wrong("options", options, "an object");
-    const { selection, origin } = options ?? {};
-    const ends = check.optional(selectionEnds, "selection", selection) ?? [];
-    const delta = this[core].edit(list.flatMap(({ from, to }) => [from, to]), list.map(({ insert }) => insert), ends);
-    this[publish]({ delta, local: true, origin });
+    const ends = check.optional(selectionEnds, "selection", options?.selection) ?? [];
+    const places = list.flatMap((change) => [change.from, change.to]);
+    const delta = this[core].edit(places, list.map((change) => change.insert), ends);
+    this[publish]({ delta, local: true, origin: options?.origin });
     return delta;
   }
 
@@ -123,8 +123,8 @@ function revert(texts, isRedo) {
   for (let key; (key = texts[0][core].peek(isRedo)) !== undefined; ) {
     const reverted = texts[key][core].revert(isRedo);
     if (!reverted) continue;
-    const { delta, anchor, head } = reverted;
-    const change = { delta, local: true, origin: undefined, selection: { anchor, head } };
+    const selection = { anchor: reverted.anchor, head: reverted.head };
+    const change = { delta: reverted.delta, local: true, origin: undefined, selection };
     return texts[key][publish](change);
   }
   return undefined;
@@ -151,6 +151,6 @@ function replacements(changes) {
 
 /** @type {check.Check<number[]>} */
 function selectionEnds(name, selection) {
-  const { anchor, head = anchor } = Object(selection);
-  return [check.integer(`${name}.anchor`, anchor), check.integer(`${name}.head`, head)];
+  const ends = Object(selection);
+  return [check.integer(`${name}.anchor`, ends.anchor), check.integer(`${name}.head`, ends.head ?? ends.anchor)];
 }

@@ -60,9 +60,9 @@ test("two people who type at one place do not interleave", async () => {
   await open("", 0);
   for (const letter of "abc") {
     await page.keyboard.type(letter);
-    await page.evaluate(() => void bob.body.insert(bob.body.length, "X"));
+    await page.evaluate(() => void bob.body.insert(bob.body.length, "*"));
   }
-  await shows("abc[]XXX");
+  await shows("abc[]***");
 });
 
 test("places are mapped around \\r\\n, which the text keeps", async () => {

@@ -16,7 +16,7 @@ const pages = [
 for (const [names, families, limit] of pages) {
   test(`a page with ${names} has at most ${limit} kB`, async (context) => {
     const stdin = { contents: `import { ${names} } from "quipu-crdt"; console.log(${names});`, resolveDir: fileURLToPath(new URL(".", import.meta.url)) };
-    const { metafile, outputFiles } = await build({ stdin, bundle: true, minify: true, write: false, metafile: true });
+    const { metafile, outputFiles } = await build({ stdin, bundle: true, minify: true, target: ["es2020", "safari14"], write: false, metafile: true });
     const inputs = Object.keys(Object.values(metafile.outputs)[0].inputs);
     assert.deepEqual(inputs.flatMap((path) => path.match(/(\w+)\/packed\.js$/)?.[1] ?? []).sort(), families);
     const size = gzipSync(outputFiles[0].contents).length / 1000;
