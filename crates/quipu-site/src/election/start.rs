@@ -13,7 +13,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
         return;
     }
     if cx.store.format() >= ELECTIONS {
-        links.iter().for_each(|(name, _)| _ = members::set_witness(cx.store, name, true));
+        links.iter().for_each(|(name, hello)| _ = members::set_witness(cx.store, name, Some(&hello.address)));
     }
     let candidates = candidates(links, peers, cx);
     cx.store.peers.note_candidates(candidates);

@@ -38,7 +38,7 @@ impl Membership {
         }
     }
 
-    /// Asks for links to the members without one, and to the sites to join.
+    /// Asks for links to the members and witnesses without one, and to the sites to join.
     pub(crate) fn dial(&mut self, peers: &Peers, votes: &VoteLinks, cx: &mut Cx<'_>) {
         if cx.now.steady < self.next_dial {
             return;
@@ -52,6 +52,10 @@ impl Membership {
             |peer: &&String| !members.values().any(|address| address == *peer) && !votes.has_address(peer);
         let unknown = cx.replica.settings().peers.iter().filter(is_unknown);
         cx.out.extend(absent.map(|(_, address)| address).chain(unknown).cloned().map(Effect::Dial));
+        // A witness knows only the sites that it has met.
+        let witnesses = members::witnesses(cx.store).into_iter().filter(|name| votes.get(*name).is_none());
+        cx.out
+            .extend(witnesses.filter_map(|name| members::witness_address(cx.store, name)).map(Effect::Dial));
     }
 
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.

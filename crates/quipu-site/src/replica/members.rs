@@ -9,7 +9,7 @@ use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, ordered};
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
 
-/// The beginning of the field for a witness. Its name follows.
+/// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
 
 /// The field that exists from the founding with [`Settings::elects`] until the home is elected.
@@ -68,13 +68,19 @@ pub(crate) fn witnesses(store: &Store) -> Vec<NodeName> {
     fields.map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[WITNESS.len()..]))).collect()
 }
 
-/// Adds a witness or removes it. Returns false if nothing had to change.
-pub(crate) fn set_witness(store: &mut Store, name: NodeName, is_witness: bool) -> bool {
+/// Returns the address at which a witness has linked last.
+pub(crate) fn witness_address(store: &Store, name: NodeName) -> Option<String> {
+    let address = store.reserved_field(&[WITNESS, name.as_str().as_bytes()].concat())?;
+    Some(String::from_utf8_lossy(&address).into_owned())
+}
+
+/// Sets the address of a witness, or removes the witness. Returns false if nothing had to change.
+pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&str>) -> bool {
     let field = [WITNESS, name.as_str().as_bytes()].concat();
-    match (store.reserved_field(&field).is_some(), is_witness) {
-        (false, true) => store.write_reserved(&field, b"1"),
-        (true, false) => store.remove_reserved(&field),
-        _ => return false,
+    match address {
+        _ if witness_address(store, name).as_deref() == address => return false,
+        Some(address) => store.write_reserved(&field, address.as_bytes()),
+        None => store.remove_reserved(&field),
     }
     true
 }
@@ -106,7 +112,7 @@ pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
 pub(crate) fn leave(store: &mut Store, number: u64) {
     take_homes_of(store, ELECTED);
     for name in witnesses(store) {
-        set_witness(store, name, false);
+        set_witness(store, name, None);
     }
     for name in others(store) {
         remove(store, name.as_str());

@@ -201,7 +201,7 @@ impl Site {
         if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
             return Err("this site is linked: stop it first");
         }
-        if members::set_witness(&mut self.store, name, false) {
+        if members::set_witness(&mut self.store, name, None) {
             return Ok(true);
         }
         let is_member = self.members().contains_key(name.as_str());
