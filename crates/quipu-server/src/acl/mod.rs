@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
-use quipu_store::{CommandSpec, Gauges, RESERVED, Store, ordered};
+use quipu_store::{CommandSpec, Gauges, RESERVED, Store, flag, ordered};
 
 use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
@@ -191,7 +191,9 @@ impl Users {
 impl Guard for ScriptGuard {
     fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String> {
         let command = self.users.catalog.find(args)?;
-        if self.range.is_some_and(|range| !range.holds(command.keys_of(args))) {
+        // The argument of a move is a prefix of keys in all ranges.
+        let range = self.range.filter(|_| !command.has(flag::MOVES_HOME));
+        if range.is_some_and(|range| !range.holds(command.keys_of(args))) {
             return Some(IN_SCRIPT.to_owned());
         }
         let (denial, name) = self.users.denial(user, command, args)?;

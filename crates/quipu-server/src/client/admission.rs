@@ -84,13 +84,13 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
         return Err(error);
     }
     let config = &server.global.config;
+    if !command.is_store() && config.is_witness() {
+        return if is_for_witness(command) { Ok(()) } else { Err(WITNESS.to_owned()) };
+    }
     if (command.is_store() || command.has(flag::NEEDS_DATA))
         && shard.refusal(config, command.writes, command.grows).is_some()
     {
         return shard.refusal_of_call(config, command, args).map_or(Ok(()), Err);
-    }
-    if !command.is_store() && config.is_witness() && !is_for_witness(command) {
-        return Err(WITNESS.to_owned());
     }
     Ok(())
 }

@@ -14,8 +14,11 @@ use crate::storage::wal::FileWal;
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
 
+/// The time for which subscriptions wait for a leader, in milliseconds. Decisions wait as long.
+const MAX_VACANCY: u64 = 5000;
+
 /// The time for which a home must have been fixed before the log says so, in milliseconds.
-const ADVISE_AFTER: u64 = 3000;
+const ADVISE_AFTER: u64 = 5000;
 
 const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exists with a fixed home: run \
     `quipu home --auto` to elect the home, or remove the flag";
@@ -26,10 +29,12 @@ const AWAITS_VOTERS: &str = "the home is fixed until there are three voters: add
 /// The history of a shard's elected home, as of the latest tick.
 #[derive(Default)]
 pub(crate) struct ElectionWatch {
-    /// The latest leader that this site has known, with its term.
+    /// The latest leader that this site was linked to, with its term.
     latest: Option<(NodeName, u64)>,
     /// The leader with its term, while it is this site or linked to it.
     linked: Option<(NodeName, u64)>,
+    /// The steady time since which an elected home has no such leader.
+    vacant_since: Option<u64>,
     /// The voters that were logged last. There are none while the home is fixed.
     voters: Vec<Voter>,
     /// The number of leaders since the start, and the steady times of the recent ones.
@@ -52,6 +57,11 @@ impl ElectionWatch {
         self.linked.map(|(leader, _)| leader)
     }
 
+    /// Returns true if no leader is linked, and subscriptions still wait for one.
+    pub(crate) fn awaits_leader(&self) -> bool {
+        self.linked.is_none() && self.vacant_since.is_none_or(|since| steady() - since < MAX_VACANCY)
+    }
+
     /// Returns the number of new leaders since the start, and that of the recent ones.
     pub(crate) fn leader_changes(&self) -> (u64, usize) {
         (self.changes, self.recent.len())
@@ -68,14 +78,17 @@ impl ElectionWatch {
     /// Logs changes of the leader and of the voters, and disconnects the subscribers that depend on the leader.
     pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
         let status = site.election();
-        let leader = status.as_ref().and_then(|status| Some((status.leader?, status.term)));
-        let linked = leader.filter(|_| status.as_ref().is_some_and(|status| !status.is_relayed));
+        // A site that hears of a leader only through a relay may not know its term.
+        let direct = status.as_ref().filter(|status| !status.is_relayed);
+        let linked = direct.and_then(|status| Some((status.leader?, status.term)));
         if std::mem::replace(&mut self.linked, linked).is_some_and(|earlier| Some(earlier) != linked) {
             // The next leader may not count these subscribers, and the last messages of this one may be lost.
             let is_elected =
                 |kind, topic: &[u8]| site.homes_of_topic(kind, topic).required == Some(ELECTED.into());
             global.broker.channels().disconnect_topics(&is_elected);
         }
+        let is_vacant = status.is_some() && linked.is_none();
+        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(steady));
         if status.is_some() {
             // An operator who ends the elections needs no advice.
             global.has_advised = true;
@@ -85,8 +98,8 @@ impl ElectionWatch {
         self.log_voters(status.map(|status| status.voters).unwrap_or_default(), logger);
         let now = steady();
         while self.recent.pop_front_if(|time| now - *time > RECENT).is_some() {}
-        if let Some((name, term)) = leader.filter(|_| leader != self.latest) {
-            self.latest = leader;
+        if let Some((name, term)) = linked.filter(|_| linked != self.latest) {
+            self.latest = linked;
             self.changes += 1;
             self.recent.push_back(now);
             logger.notice(format!("{name} is the leader in term {term}"));
@@ -164,8 +177,5 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
     } else {
         "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
     };
-    (
-        "no_leader",
-        Some(format!("the elected home has no leader, so locks, pops and scripts fail, and {cure}")),
-    )
+    ("no_leader", Some(format!("the elected home has no leader, so locks, pops and scripts fail ({cure})")))
 }

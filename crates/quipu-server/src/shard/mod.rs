@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_site::{Effect, EngineRequest, Outcome, Site, Task, Wal};
-use quipu_store::{ELECTED, Mode, RESERVED};
+use quipu_store::{Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
@@ -207,13 +207,6 @@ impl Shard {
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
-    }
-
-    /// Returns true while the voters of an elected home elect a leader, and clients wait for that.
-    pub(crate) fn is_electing(&self) -> bool {
-        self.election.linked_leader().is_none()
-            && self.site.is_reachable(ELECTED)
-            && self.site.election().is_some_and(|status| !status.is_relayed)
     }
 
     /// Returns true while the site waits for the content of its cluster. A witness needs none.

@@ -85,7 +85,10 @@ impl MembersCommand {
                 field(&format!("witness{index}")).strip_prefix("name=")?.rsplit_once(",link=")?;
             Some([name, "-", if link == "up" { "linked" } else { "away" }])
         });
-        let members = words.as_chunks::<3>().0.iter().map(|member| member.each_ref().map(String::as_str));
+        // A server lists the members of each of its ranges.
+        let rows = words.as_chunks::<3>().0;
+        let members = rows.iter().enumerate().filter(|(at, row)| !rows[..*at].contains(row));
+        let members = members.map(|(_, member)| member.each_ref().map(String::as_str));
         let members = members.map(|member| (member, role(member[0])));
         let members = members.chain(witnesses.map(|witness| (witness, Some("witness"))));
         let outdated: Vec<_> = field("format_kept_for").split_terminator(',').collect();
@@ -127,7 +130,11 @@ impl ForgetCommand {
         let failure = format!("{site} was removed from the members, but is still a voter");
         let elections = wait_for_elections(&self.access, &failure, &|election| !election.has_voter(site))?;
         say(format!("{site} was removed from the cluster"));
-        elections.iter().map(Election::text).for_each(say);
+        if elections.iter().any(Election::lacks_voters) {
+            say(
+                "fewer than three voters remain: unless there is a third site or a witness, the home becomes fixed",
+            );
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

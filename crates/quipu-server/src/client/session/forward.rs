@@ -693,7 +693,7 @@ fn awaits_leader(shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
         _ => return false,
     };
     let is_elected = |name: &&[u8]| shard.site.homes_of_topic(kind, name).required == Some(ELECTED.into());
-    shard.is_electing() && args[1..].iter().any(is_elected)
+    shard.election.awaits_leader() && args[1..].iter().any(is_elected)
 }
 
 /// Returns true for a command that changes the functions. Several ranges have no common home for it.

@@ -57,6 +57,11 @@ impl Election {
         self.voters.iter().any(|voter| voter == site)
     }
 
+    /// Returns true if there are too few voters to survive the loss of one.
+    pub(super) const fn lacks_voters(&self) -> bool {
+        self.voters.len() < 3
+    }
+
     /// Returns the part that a member has in this election.
     pub(super) fn role_of(&self, site: &str) -> &'static str {
         match self.leader.as_deref() {

@@ -299,7 +299,14 @@ impl HomeCommand {
 
 /// Describes the error with which a server has refused to make `site` a home.
 fn refusal(server: &Access, error: &io::Error, site: &str) -> Exit {
-    if !error.to_string().contains("no site with this name") {
+    let text = error.to_string();
+    if text.contains("has no leader") {
+        return Exit::usage(
+            "the elected home has no leader: restart the voters that `quipu members` names, or if a majority is \
+             lost for good, name a site and add --force; the latest decisions may then be made twice",
+        );
+    }
+    if !text.contains("no site with this name") {
         return Exit::usage(server.problem(error).replace("add FORCE", "add --force"));
     }
     Exit::usage(match site {
