@@ -19,6 +19,7 @@ mod disk_errors;
 mod doctor;
 mod eviction;
 mod exactly_once;
+mod failover;
 mod following;
 mod formats;
 mod homes;

@@ -1,0 +1,280 @@
+//! An elected home: its clients see no failure of a site, and no job or lock is handed out twice.
+
+mod clients;
+mod operating;
+mod shared_log;
+mod upgrade;
+mod witness;
+
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crate::process::Process;
+use crate::proxy::Proxy;
+use crate::{Client, Site};
+
+const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
+
+/// The promised time within which decisions resume.
+const FAILOVER_TIME: Duration = Duration::from_secs(3);
+
+/// Three voters that reach each other only through their proxies.
+struct Voters {
+    sites: [Site; 3],
+    proxies: [Proxy; 3],
+}
+
+impl Voters {
+    /// Founds a cluster with an elected home.
+    fn start() -> Self {
+        Self::start_with(["--failover", "", ""])
+    }
+
+    /// Starts the sites with their options, and waits until they have a leader.
+    fn start_with(options: [&str; 3]) -> Self {
+        let voters = Self::launch(options);
+        voters.until_whole();
+        voters
+    }
+
+    fn launch(options: [&str; 3]) -> Self {
+        let proxies: [Proxy; 3] = std::array::from_fn(|_| Proxy::start());
+        let sites = std::array::from_fn(|at| {
+            let peer = if at == 0 { String::new() } else { format!("--peer 127.0.0.1:{}", proxies[0].port) };
+            let options = format!("--announce 127.0.0.1:{} {peer} {}", proxies[at].port, options[at]);
+            let site = Site::start(NAMES[at], &options);
+            proxies[at].lead_to(site.port);
+            site
+        });
+        Self { sites, proxies }
+    }
+
+    /// Waits until every site reaches all voters, and names the same leader. Returns the leader's index.
+    fn until_whole(&self) -> usize {
+        wait_for("a leader and all voters", || {
+            let leaders = self.sites.each_ref().map(|site| field(site, "home_leader"));
+            let is_whole = self.sites.iter().all(|site| field(site, "home_spare_voters") == "1");
+            NAMES.iter().position(|name| is_whole && leaders == [*name; 3])
+        })
+    }
+
+    /// Returns the indexes of the leader and of the two other sites.
+    fn roles(&self) -> [usize; 3] {
+        let leader = self.until_whole();
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+
+    fn shape(&self, round_trip_ms: u64, bytes_per_second: Option<u32>) {
+        self.proxies.iter().for_each(|proxy| proxy.shape(round_trip_ms / 2, bytes_per_second));
+    }
+
+    fn restart(&mut self, at: usize) {
+        self.sites[at].restart();
+        self.proxies[at].lead_to(self.sites[at].port);
+    }
+}
+
+/// Calls `attempt` until it returns something. Elections take a while, so frequent attempts would waste CPU time.
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    crate::wait_for(what, || {
+        attempt().or_else(|| {
+            std::thread::sleep(Duration::from_millis(50));
+            None
+        })
+    })
+}
+
+/// Returns a field of `INFO replication`, or an empty text.
+fn field(site: &Site, name: &str) -> String {
+    let info = String::from_utf8(site.client().call_for_bytes("INFO replication")).unwrap();
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().to_owned()
+}
+
+fn until_field(site: &Site, name: &str, value: &str) {
+    wait_for(&format!("{name}:{value} at {}", site.name), || (field(site, name) == value).then_some(()));
+}
+
+/// Waits until a site has logged a text at least once.
+fn until_logged(site: &Site, text: &str) {
+    wait_for(text, || site.log.lock().unwrap().contains(text).then_some(()));
+}
+
+/// Runs a command of `quipu` against a site. Returns its exit code and its output.
+fn try_quipu(site: &Site, line: &str) -> (Option<i32>, String) {
+    Process::run(&site.dir, &format!("{line} --server 127.0.0.1:{}", site.port))
+}
+
+/// Runs a command of `quipu` that must succeed, and returns its output.
+fn quipu(site: &Site, line: &str) -> String {
+    let (code, output) = try_quipu(site, line);
+    assert_eq!(code, Some(0), "{line}: {output}");
+    output
+}
+
+fn signal(site: &Site, name: &str) {
+    assert!(Command::new("kill").args([name, &site.child.id().to_string()]).status().unwrap().success());
+}
+
+/// Calls a command until the site has its content and knows a leader.
+fn decided(client: &mut Client, line: &str) -> String {
+    wait_for(line, || Some(client.call(line)).filter(|reply| !reply.starts_with("-LOADING ")))
+}
+
+/// Fills the list `jobs` with numbers from 0 on. The decision makes them durable.
+fn add_jobs(site: &Site, count: usize) {
+    let jobs = (0..count).map(|job| job.to_string()).collect::<Vec<_>>().join(" ");
+    let mut client = site.client();
+    assert_eq!(decided(&mut client, &format!("RPUSH jobs {jobs}")), format!(":{count}"));
+    assert_eq!(decided(&mut client, "LPOP none"), "$-1");
+}
+
+/// Runs `change` while a worker at each site pops jobs. Checks that no worker gets an error, and that they get
+/// the first jobs of [`add_jobs`], each once.
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
+    let is_over = AtomicBool::new(false);
+    let work = |mut client: Client| {
+        let mut jobs = Vec::new();
+        loop {
+            // The last pop follows the change.
+            let is_last = is_over.load(Ordering::Relaxed);
+            let reply = client.call("LPOP jobs");
+            jobs.push(reply.trim_matches('"').parse::<usize>().unwrap_or_else(|_| panic!("{reply}")));
+            if is_last {
+                return jobs;
+            }
+            std::thread::sleep(Duration::from_millis(30));
+        }
+    };
+    let mut jobs: Vec<usize> = std::thread::scope(|scope| {
+        let threads: Vec<_> = workers.into_iter().map(|client| scope.spawn(|| work(client))).collect();
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(change));
+        is_over.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
+    jobs.sort_unstable();
+    assert_eq!(jobs, (0..jobs.len()).collect::<Vec<_>>());
+}
+
+/// Lets the leader fail while it holds a lock and has open pops. Returns the time until the next decision,
+/// without the delays of a busy machine.
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
+    let voters = Voters::start();
+    add_jobs(&voters.sites[0], 500);
+    voters.shape(round_trip_ms, None);
+    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let mut holder = one.client();
+    holder.expect(&[("SET lock one NX PX 600000", "+OK")]);
+    let token = holder.call("QUIPU.FENCE lock");
+    let mut rival = other.client();
+    let mut time_refusal = || {
+        let begin = Instant::now();
+        rival.expect(&[("SET lock other NX", "$-1")]);
+        begin.elapsed()
+    };
+    let mut time = Duration::ZERO;
+    with_workers(vec![one.client(), other.client()], || {
+        let delay = time_refusal().saturating_sub(Duration::from_millis(round_trip_ms));
+        signal(leader, how);
+        // The pre-vote, the vote, the first entry and the decision are each delayed like an ordinary decision.
+        time = time_refusal().saturating_sub(4 * delay);
+    });
+    holder.expect(&[("DELIFEQ lock one", ":1"), ("SET lock next NX", "+OK")]);
+    let number = |reply: &str| reply[1..].parse::<u64>().unwrap();
+    assert!(number(&holder.call("QUIPU.FENCE lock")) > number(&token));
+    time
+}
+
+/// Checks the time of a failover. A busy machine can delay some attempts, but no attempt may lose a job.
+fn check_failover(round_trip_ms: u64, how: &str) {
+    let mut times = Vec::new();
+    while times.last().is_none_or(|time| *time > FAILOVER_TIME) {
+        assert!(times.len() < 3, "the failovers took {times:?}");
+        times.push(lose_leader(round_trip_ms, how));
+    }
+}
+
+#[test]
+fn clients_get_one_reply_within_three_seconds_of_a_kill() {
+    check_failover(80, "-KILL");
+}
+
+#[test]
+fn clients_get_one_reply_within_three_seconds_of_silence_at_a_long_distance() {
+    check_failover(200, "-STOP");
+}
+
+#[test]
+fn decisions_survive_the_kill_of_all_sites() {
+    let mut voters = Voters::start_with(["--failover --fsync no", "--fsync no", "--fsync no"]);
+    add_jobs(&voters.sites[0], 3);
+    let syncs = |voters: &Voters| voters.sites.iter().map(|site| site.info("log_fsyncs")).sum::<u64>();
+    let before = syncs(&voters);
+    voters.sites[1].client().expect(&[("LPOP jobs", "\"0\""), ("SET lock me NX", "+OK")]);
+    assert!(syncs(&voters) >= before + 4, "a majority syncs each decision, whatever --fsync says");
+    voters.sites.iter_mut().for_each(Site::kill);
+    // The site whose client has the replies stays down.
+    voters.restart(0);
+    voters.restart(2);
+    let mut client = voters.sites[2].client();
+    assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
+    client.expect(&[("SET lock other NX", "$-1")]);
+}
+
+#[test]
+fn a_deposed_leader_hands_out_nothing_twice() {
+    let voters = Voters::start();
+    add_jobs(&voters.sites[0], 2);
+    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let mut stale = leader.client();
+    signal(leader, "-STOP");
+    stale.send(b"LPOP jobs\r\nSET lock stale NX\r\n");
+    other.client().expect(&[("LPOP jobs", "\"0\""), ("SET lock new NX", "+OK")]);
+    signal(leader, "-CONT");
+    assert_eq!([stale.reply(), stale.reply()], ["\"1\"", "$-1"]);
+}
+
+#[test]
+fn a_large_value_on_a_slow_link_causes_no_election() {
+    let voters = Voters::start();
+    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let term = field(leader, "home_term");
+    voters.shape(80, Some(500_000));
+    // The request and the proposal each take two election timeouts.
+    let value = "x".repeat(1_000_000);
+    let mut client = other.client();
+    client.send(format!("*3\r\n$5\r\nSETNX\r\n$5\r\nlarge\r\n${}\r\n{value}\r\n", value.len()).as_bytes());
+    leader.client().expect(&[("INCR plain", ":1")]);
+    assert_eq!(client.reply(), ":1");
+    client.expect(&[("STRLEN large", ":1000000")]);
+    assert_eq!(field(leader, "home_term"), term);
+}
+
+#[test]
+fn election_is_switched_on_and_off_under_load() {
+    let voters = Voters::launch([""; 3]);
+    let [paris, tokyo, oslo] = &voters.sites;
+    add_jobs(oslo, 5000);
+    for site in &voters.sites {
+        site.client().until("INFO replication", |info| info.matches("link=up").count() == 2);
+        assert_eq!(decided(&mut site.client(), "LPOP none"), "$-1");
+    }
+    with_workers(voters.sites.iter().map(Site::client).collect(), || {
+        for fixed in ["tokyo", "paris"] {
+            let report = quipu(oslo, "home --auto");
+            assert!(report.starts_with("the home is elected\n") && report.contains("voters: "), "{report}");
+            voters.until_whole();
+            assert!(quipu(paris, "home oslo").starts_with("oslo leads in term"));
+            let report = quipu(tokyo, &format!("home {fixed} --fixed"));
+            assert_eq!(report, format!("{fixed} is the fixed home, without failover\n"));
+            voters
+                .sites
+                .iter()
+                .for_each(|site| until_field(site, "home0", &format!("site={fixed},status=up")));
+        }
+    });
+}

@@ -1,0 +1,75 @@
+//! Commands beside locks and pops that depend on the leader.
+
+use super::{Voters, field, quipu, until_field};
+
+#[test]
+fn sentinel_clients_follow_the_leader() {
+    let mut voters = Voters::start();
+    let [leader, one, other] = voters.roles();
+    let address = |at: usize| format!("127.0.0.1 {}", voters.proxies[at].port);
+    let [mut client, mut subscriber] = [(); 2].map(|()| voters.sites[one].client());
+    let is_named = |reply: &str, at| reply.replace('"', "") == format!("*[{}]", address(at));
+    client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| is_named(reply, leader));
+    assert!(client.call("SENTINEL CKQUORUM mymaster").starts_with("+OK 3 usable"));
+    subscriber.call("SUBSCRIBE +switch-master");
+    voters.sites[leader].kill();
+    let message = subscriber.reply();
+    let is_next =
+        |at: &usize| message.ends_with(&format!("mymaster {} {}\"]", address(leader), address(*at)));
+    let next = [one, other].into_iter().find(is_next).unwrap_or_else(|| panic!("{message}"));
+    assert_eq!(field(&voters.sites[one], "home_leader"), voters.sites[next].name);
+}
+
+#[test]
+fn strong_channels_follow_the_leader() {
+    let mut voters = Voters::start_with(["--failover --consistency lock:=strong", "", ""]);
+    let [leader, one, other] = voters.roles();
+    let mut publisher = voters.sites[other].client();
+    let subscribe = |voters: &Voters, at: usize| {
+        let mut subscriber = voters.sites[at].client();
+        subscriber.expect(&[("SUBSCRIBE lock:1", "*[\"subscribe\" \"lock:1\" :1]")]);
+        subscriber
+    };
+    let [_at_leader, mut subscriber] = [leader, one].map(|at| subscribe(&voters, at));
+    publisher.expect(&[("PUBLISH lock:1 first", ":2")]);
+    assert_eq!(subscriber.reply(), "*[\"message\" \"lock:1\" \"first\"]");
+    voters.sites[leader].kill();
+    // It may have missed a message. Its next subscription waits for the election.
+    assert_eq!(subscriber.rest(), "");
+    let mut subscriber = subscribe(&voters, one);
+    publisher.expect(&[("PUBLISH lock:1 second", ":1")]);
+    assert_eq!(subscriber.reply(), "*[\"message\" \"lock:1\" \"second\"]");
+}
+
+#[test]
+fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() {
+    let voters = Voters::start();
+    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let mut blocked = leader.client();
+    blocked.send(b"BLPOP jobs 0\r\n");
+    quipu(leader, &format!("home {}", one.name));
+    other.client().expect(&[("RPUSH jobs a", ":1")]);
+    assert_eq!(blocked.reply(), "*[\"jobs\" \"a\"]");
+    for (site, key) in [(leader, "a"), (one, "b")] {
+        let lock = format!("SETNX {key} 1");
+        site.client().expect(&[(&lock, ":1"), ("WAIT 2 0", ":2"), ("WAITAOF 1 2 0", "*[:1 :2]")]);
+    }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn a_paused_script_causes_no_election() {
+    let voters = Voters::start();
+    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let term = field(leader, "home_term");
+    let [mut script, mut waiting] = [leader.client(), other.client()];
+    let mut operator = leader.client();
+    operator.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK")]);
+    script.send(b"EVAL_RO \"while true do end\" 0\r\n");
+    operator.until("GET k", |reply| reply.starts_with("-BUSY"));
+    waiting.send(b"SETNX lock 1\r\n");
+    std::thread::sleep(std::time::Duration::from_millis(1800));
+    operator.expect(&[("SCRIPT KILL", "+OK")]);
+    assert_eq!(waiting.reply(), ":1");
+    until_field(other, "home_term", &term);
+}

@@ -1,0 +1,214 @@
+//! Stops, full disks, lost majorities and restored directories, and what the operator sees of them.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{
+    Voters, add_jobs, decided, field, quipu, try_quipu, until_field, until_logged, wait_for, with_workers,
+};
+use crate::process::Process;
+use crate::settings::refusal;
+use crate::{Site, TempDir};
+
+#[test]
+fn the_operator_sees_the_leader_the_term_and_the_voters() {
+    let voters = Voters::start();
+    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let term = other.info("home_term");
+    let line = format!("{} leads in term {term}; voters: oslo, paris, tokyo\n", leader.name);
+    for command in ["home", "members"] {
+        assert!(quipu(other, command).ends_with(&line), "{command}");
+    }
+    assert!(quipu(other, "members").contains("linked  leader\n"));
+    assert!(quipu(other, "doctor").contains(&line));
+    let read = |command| serde_json::from_str::<Value>(&quipu(other, command)).unwrap();
+    let election = &read("members --json")["elections"][0];
+    assert_eq!((&election["leader"], &election["term"]), (&json!(leader.name), &json!(term)));
+    assert_eq!(&read("home --json")[0]["election"], election);
+    for (name, value) in [("has_leader", 1), ("is_leader", 0), ("term", term), ("spare_voters", 1)] {
+        assert_eq!(other.metric(&format!("quipu_election_{name}")), value, "{name}");
+    }
+    assert_eq!(leader.metric("quipu_election_is_leader"), 1);
+    until_logged(other, &format!("{} is the leader in term {term}", leader.name));
+    until_logged(other, "the voters are oslo, paris, tokyo");
+
+    // A prefix has a home of its own, fixed or elected.
+    assert_eq!(quipu(other, "home oslo --prefix ids:"), "oslo is the home of ids:*\n");
+    assert!(quipu(other, "home --auto --prefix ids:").starts_with("the home of ids:* is elected\n"));
+    other.client().expect(&[("INCR ids:next", ":1"), ("QUIPU.HOME", r#"*[*["*" "AUTO"] *["ids:" "AUTO"]]"#)]);
+    assert!(try_quipu(other, "home rome").1.contains("there is no site `rome`"));
+    assert!(try_quipu(other, "home auto").1.contains("did you mean --auto?"));
+}
+
+#[test]
+fn a_clean_stop_hands_the_leadership_over() {
+    // An election would take too long.
+    let slow = "--failover-after 60000";
+    let mut voters = Voters::start_with([&format!("--failover {slow}"), slow, slow]);
+    add_jobs(&voters.sites[0], 2000);
+    let [leader, one, other] = voters.roles();
+    let workers = vec![voters.sites[one].client(), voters.sites[other].client()];
+    with_workers(workers, || assert_eq!(voters.sites[leader].stop(), Some(0)));
+    let successor = field(&voters.sites[one], "home_leader");
+    until_logged(&voters.sites[leader], &format!("{successor} is the leader"));
+    until_logged(&voters.sites[one], "has no spare voter");
+}
+
+#[test]
+fn a_leader_with_a_full_disk_resigns() {
+    let voters = Voters::start();
+    add_jobs(&voters.sites[0], 2);
+    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    leader.limit_files("0");
+    other.client().expect(&[("LPOP jobs", "\"0\"")]);
+    wait_for("another leader", || {
+        let name = field(other, "home_leader");
+        (!name.is_empty() && name != leader.name).then_some(())
+    });
+    leader.limit_files("unlimited");
+    until_logged(leader, "can be written again");
+    voters.until_whole();
+    assert_eq!(decided(&mut leader.client(), "LPOP jobs"), "\"1\"");
+}
+
+#[test]
+fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
+    let mut voters = Voters::start();
+    add_jobs(&voters.sites[0], 2);
+    voters.sites[2].client().expect(&[("LPOP jobs", "\"0\"")]);
+    voters.sites[..2].iter_mut().for_each(Site::kill);
+    let oslo = &voters.sites[2];
+    until_logged(oslo, "the elected home has no leader");
+    let mut client = oslo.client();
+    wait_for("the error", || {
+        client.call("LPOP none").starts_with("-LOADING the elected home has no leader").then_some(())
+    });
+    client.expect(&[("INCR plain", ":1")]);
+    assert_eq!(oslo.metric("quipu_election_has_leader"), 0);
+    assert!(quipu(oslo, "members").contains("paris, tokyo cannot be reached"));
+    for command in ["home oslo", "home oslo --fixed", "forget paris"] {
+        let (code, output) = try_quipu(oslo, command);
+        assert!(code == Some(254) && output.contains("--force"), "{command}: {output}");
+    }
+    assert_eq!(quipu(oslo, "home oslo --force"), "oslo is the fixed home, without failover\n");
+    assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
+    assert!(!oslo.log.lock().unwrap().contains("(elected)"));
+}
+
+#[test]
+fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
+    let mut voters = Voters::start();
+    add_jobs(&voters.sites[0], 2);
+    assert_eq!(Process::run(&voters.sites[1].dir, "backup backup --data data").0, Some(0));
+    voters.sites[0].client().expect(&[("LPOP jobs", "\"0\""), ("WAIT 2 0", ":2")]);
+    voters.sites.iter_mut().for_each(Site::kill);
+    let dir = voters.sites[1].dir.0.clone();
+    for line in ["repair data --to repaired", "backup moved --data data"] {
+        assert_eq!(Process::run(&voters.sites[1].dir, line).0, Some(0));
+    }
+    voters.restart(0);
+    for (name, option) in [("backup", ""), ("repaired", ""), ("moved", " --moved")] {
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        fs::rename(dir.join(name), dir.join("data")).unwrap();
+        voters.sites[1].options += option;
+        voters.restart(1);
+        if option.is_empty() {
+            let paris = &voters.sites[0];
+            wait_for(name, || {
+                field(paris, "home_problem").contains("tokyo has another data directory").then_some(())
+            });
+            assert_eq!([field(paris, "home_leader"), field(paris, "home_spare_voters")], ["", "-1"]);
+            voters.sites[1].kill();
+            wait_for(name, || (!field(&voters.sites[0], "home_problem").contains("directory")).then_some(()));
+        }
+    }
+    assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"1\"");
+}
+
+#[test]
+fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
+    let mut voters = Voters::start();
+    let [leader, lost, _] = voters.roles();
+    voters.sites[lost].kill();
+    fs::remove_dir_all(voters.sites[lost].dir.0.join("data")).unwrap();
+    let peer = format!(" --peer 127.0.0.1:{}", voters.proxies[leader].port);
+    voters.sites[lost].options += &peer;
+    until_field(&voters.sites[leader], "home_spare_voters", "0");
+    voters.restart(lost);
+    voters.until_whole();
+
+    let rome = Site::join("rome", &voters.sites[leader]);
+    assert!(try_quipu(&rome, "home rome").1.contains("rome is not a voter"));
+    voters.sites[lost].kill();
+    let (leader, lost) = (&voters.sites[leader], &voters.sites[lost].name);
+    until_field(leader, "home_spare_voters", "0");
+    quipu(leader, &format!("forget {lost}"));
+    until_field(&rome, "home_spare_voters", "1");
+    let names = field(&rome, "home_voters");
+    assert!(names.contains("rome") && !names.contains(lost), "{names}");
+}
+
+#[test]
+fn two_sites_that_remain_have_a_fixed_home() {
+    let mut voters = Voters::start();
+    add_jobs(&voters.sites[0], 1);
+    let [leader, other, lost] = voters.roles();
+    voters.sites[lost].kill();
+    let [leader, other, lost] = [leader, other, lost].map(|at| &voters.sites[at]);
+    until_field(other, "home_spare_voters", "0");
+    quipu(other, &format!("forget {}", lost.name));
+    until_field(other, "home0", &format!("site={},status=up", leader.name));
+    other.client().expect(&[("LPOP jobs", "\"0\"")]);
+}
+
+#[test]
+fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
+    let voters = Voters::start();
+    add_jobs(&voters.sites[1], 2);
+    let dir = TempDir::new();
+    voters.sites[1].client().expect(&[("LPOP jobs", "\"0\"")]);
+    let backup = format!("backup {} --data data", dir.0.join("data").display());
+    assert_eq!(Process::run(&voters.sites[1].dir, &backup).0, Some(0));
+    let alone = Site::start_in(dir, "tokyo", "--alone");
+    assert_eq!(decided(&mut alone.client(), "LPOP jobs"), "\"1\"");
+    let _others = ["lima", "rome"].map(|name| Site::join(name, &alone));
+    wait_for("the election", || (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(()));
+    assert_eq!(field(&alone, "home_voters"), "lima,rome,tokyo");
+    alone.client().expect(&[("LPOP jobs", "$-1")]);
+}
+
+#[test]
+fn a_cluster_with_a_fixed_home_names_the_command() {
+    let mut voters = Voters::launch(["", "--failover", "--vote no"]);
+    voters.sites[1].until_reported("--failover has no effect, because this cluster exists with a fixed home");
+    voters.sites[0].client().until("INFO replication", |info| info.matches("link=up").count() == 2);
+    let (code, output) = try_quipu(&voters.sites[0], "home --auto");
+    assert!(code == Some(254) && output.contains("needs three linked sites that vote"), "{output}");
+    voters.sites[2].stop();
+    voters.sites[2].options = voters.sites[2].options.replace("--vote no", "");
+    voters.restart(2);
+    voters.sites[0].until_reported("run `quipu home --auto`");
+    assert!(quipu(&voters.sites[0], "doctor").contains("note: the home is fixed"));
+}
+
+#[test]
+fn the_settings_come_from_files_too_and_contradictions_are_refused() {
+    let dir = TempDir::new();
+    fs::write(dir.0.join("quipu.conf"), "failover yes\nfailover-after 2500\nvote no\n").unwrap();
+    let site = Site::start_in(dir, "paris", "--config quipu.conf");
+    for (name, value) in [("failover", "yes"), ("failover-after", "2500"), ("vote", "no"), ("witness", "no")]
+    {
+        site.client().expect(&[(&format!("CONFIG GET {name}"), &format!("*[\"{name}\" \"{value}\"]"))]);
+    }
+    for (options, problem) in [
+        ("--witness --vote no", "omit --vote no or --witness"),
+        ("--witness", "needs --peer"),
+        ("--failover-after 1", "from 300 to 60000"),
+        ("--vote yes --fsync log --log nats://127.0.0.1:0", "must keep its data directory"),
+        ("--site (elected)", "reserved"),
+    ] {
+        let message = refusal(&site.dir, &format!("--data other {options}"));
+        assert!(message.contains(problem), "{options}: {message}");
+    }
+}

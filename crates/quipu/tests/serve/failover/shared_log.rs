@@ -1,0 +1,64 @@
+//! Voters that are linked through NATS, with and without ranges.
+
+use super::{add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
+use crate::Site;
+use crate::nats::Nats;
+
+/// Keys of the ranges 0, 1 and 2 of 3.
+const KEYS: [&str; 3] = ["bar", "c", "foo"];
+
+#[test]
+#[ignore = "needs nats-server"]
+fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
+    let nats = Nats::start();
+    let start = |name, options| {
+        let site = Site::start(name, &format!("{} {options}", nats.option()));
+        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site
+    };
+    let mut paris = start("paris", "--failover");
+    let [cairo, replica] = [start("cairo", "--fsync log"), start("lima", "--read-only")];
+    let [tokyo, _oslo] = ["tokyo", "oslo"].map(|name| start(name, ""));
+    until_field(&cairo, "home_spare_voters", "1");
+    assert_eq!(field(&cairo, "home_voters"), "oslo,paris,tokyo");
+    add_jobs(&cairo, 3);
+    quipu(&tokyo, "home paris");
+    paris.client().expect(&[("LPOP jobs", "\"0\"")]);
+    paris.kill();
+    tokyo.client().expect(&[("LPOP jobs", "\"1\"")]);
+    cairo.client().expect(&[("LPOP jobs", "\"2\"")]);
+    replica.client().until("EXISTS jobs", |reply| reply == ":0");
+    assert_eq!(field(&replica, "home_problem"), "");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn each_range_elects_and_one_witness_serves_all() {
+    let nats = Nats::start();
+    let start = |name, options| Site::start(name, &format!("{} --ranges 3 {options}", nats.option()));
+    let mut ann = start("ann", "");
+    ann.client().until("CLUSTER SLOTS", |reply| reply.matches("127.0.0.1").count() == 3);
+    let [bob, witness] = [start("bob", ""), start("cem", "--witness")];
+    // The command goes to the homes of all ranges, which are at another server.
+    wait_for("the elections", || (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(()));
+    let whole = |site: &Site| {
+        site.client().until("INFO replication", |info| info.matches("spare_voters=1").count() == 3)
+    };
+    whole(&bob);
+    assert_eq!(quipu(&bob, "home ann").matches(": ann leads").count(), 3);
+    assert_eq!(ann.metric("quipu_election_is_leader{range=\"2\"}"), 1);
+    assert!(!bob.client().call("CLUSTER NODES").contains(&format!(":{}@", witness.port)));
+
+    let library = r##""#!lua name=l\nredis.register_function('take', function(k) return redis.call('SETNX', k[1], 1) end)""##;
+    bob.client().expect(&[(&format!("FUNCTION LOAD {library}"), "\"l\"")]);
+    assert!(bob.client().call(&format!("FUNCTION LOAD {library}")).contains("already exists"));
+    for key in KEYS {
+        bob.client().expect(&[(&format!("FCALL take 1 {key}"), ":1")]);
+    }
+    ann.kill();
+    for key in KEYS {
+        assert_eq!(decided(&mut bob.client(), &format!("FCALL take 1 {key}")), ":0");
+    }
+    quipu(&bob, "home bob --fixed");
+    until_field(&bob, "home_elected", "0");
+}

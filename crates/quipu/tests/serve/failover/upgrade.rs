@@ -1,0 +1,58 @@
+//! Clusters of earlier releases become clusters with an elected home.
+
+use std::path::Path;
+
+use super::{NAMES, add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
+use crate::formats::copy_directory;
+use crate::{Site, TempDir, program};
+
+fn elect(site: &Site) {
+    wait_for("the election", || (try_quipu(site, "home --auto").0 == Some(0)).then_some(()));
+}
+
+#[test]
+fn a_directory_of_format_5_opens_and_elects() {
+    let dir = TempDir::new();
+    copy_directory(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/5/folder"),
+        &dir.0.join("data"),
+    );
+    let mut tokyo = Site::start_in(dir, "tokyo", "");
+    quipu(&tokyo, "forget paris");
+    let others = ["lima", "rome"].map(|name| Site::join(name, &tokyo));
+    elect(&tokyo);
+    until_field(&others[0], "home_spare_voters", "1");
+    let tags = tokyo.client().call("SCARD tags");
+    tokyo.client().expect(&[("SET new-lock me NX", "+OK")]);
+    tokyo.kill();
+    others[0].client().expect(&[("SET new-lock other NX", "$-1"), ("SCARD tags", &tags)]);
+}
+
+/// `cargo xtask test upgrade` names the latest release in `QUIPU_PREVIOUS`. Without it, all sites are new.
+#[test]
+fn sites_of_the_previous_release_link_until_the_home_is_elected() {
+    let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
+    let mut paris = Site::start_as(&previous, NAMES[0], "");
+    let peer = format!("--peer 127.0.0.1:{}", paris.port);
+    let mut others = [NAMES[1], NAMES[2]].map(|name| Site::start(name, &peer));
+    add_jobs(&others[0], 3);
+    assert_eq!(decided(&mut others[1].client(), "LPOP jobs"), "\"0\"");
+    let is_older = field(&paris, "format") == "5";
+    let refuses = |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
+    assert!(refuses(&paris) && refuses(&others[0]));
+    quipu(&others[0], "home tokyo");
+    assert!(refuses(&others[0]));
+    assert_eq!(decided(&mut paris.client(), "LPOP jobs"), "\"1\"");
+
+    paris.stop();
+    paris.restart();
+    elect(&others[1]);
+    until_field(&paris, "home_spare_voters", "1");
+    if is_older {
+        let old = Site::start_as(&previous, "rome", &format!("--peer 127.0.0.1:{}", paris.port));
+        old.until_reported("install the newer Quipu for rome");
+    }
+    quipu(&paris, "home tokyo");
+    others[0].kill();
+    paris.client().expect(&[("LPOP jobs", "\"2\"")]);
+}
