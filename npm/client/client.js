@@ -227,6 +227,7 @@ export class Client {
     const known = this.#keys.get(key);
     if (known && !isSameType(known.type, type))
       throw new TypeError(`${key} is already open with another type`);
+    if (known?.follower && "isReleasing" in known.follower) known.follower.isReleasing = false;
     if (known) return known.handle;
     /** @type {OpenKey} */
     const open = { type, handle: this.#ready.then(async () => (open.follower = await create()).load()) };

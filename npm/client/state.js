@@ -62,6 +62,8 @@ class DeltaQueue {
 
 export class StateSync {
   loaded = false;
+  /** True if the application has released the state, but changes still wait for the server. */
+  isReleasing = false;
   /** @type {QuipuError | undefined} */
   error;
   #context;
@@ -148,7 +150,10 @@ export class StateSync {
         const stops = [subscribe(listener), this.#flags.subscribe(() => listener(this.replica.value))];
         return () => stops.forEach((stop) => stop());
       },
-      release: () => this.release(),
+      release: () => {
+        this.isReleasing = true;
+        this.#changed();
+      },
       restore: () => this.#restore(),
       discard: () => this.#discard(),
     };
@@ -163,6 +168,7 @@ export class StateSync {
   }
 
   #changed() {
+    if (this.isReleasing && (this.saved || this.removed || this.error)) this.release();
     this.#flags.check();
     this.#context.changed();
   }

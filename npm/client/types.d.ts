@@ -88,7 +88,7 @@ export interface Handle<Value> {
   readonly error: QuipuError | undefined;
   /** Calls `listener` after the value or a flag has changed. Returns a function that unsubscribes. */
   subscribe(listener: (value: Value) => void): () => void;
-  /** Stops following the key. Its data stays in the storage. */
+  /** Stops following the key. Waiting changes are still sent, and the data stays in the storage. */
   release(): void;
 }
 

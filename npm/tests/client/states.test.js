@@ -88,6 +88,24 @@ describe("states", { concurrency: true }, () => {
     await eventually(() => stored(tokyo, "typed"), { ...notes[0].value });
   });
 
+  test("a released state is followed until its changes are saved", async (t) => {
+    const client = device(t, paris);
+    const text = await client.open("released", Text);
+    text.insert(0, "a");
+    text.release();
+    await client.sync();
+    assert.equal(await stored(paris, "released"), "a");
+    const again = await client.open("released", Text);
+    assert.notEqual(again, text);
+    again.insert(1, "b");
+    again.release();
+    assert.equal(await client.open("released", Text), again);
+    await client.sync();
+    again.insert(2, "c");
+    await client.sync();
+    assert.deepEqual([await stored(paris, "released"), client.errors], ["abc", []]);
+  });
+
   test("a site that stops responding is left", async (t) => {
     const link = await network(t, paris);
     const client = device(t, [link, tokyo]);
