@@ -220,7 +220,8 @@ fn a_draft_holds_one_copy_of_a_large_key_until_it_is_idle() {
         }
         drop(source.keys.take_lazy_free());
         // The race detector's cache and the first cells have a fixed size.
-        let [copy, left] = [copy, ALLOCATOR.allocated() - before].map(|bytes| bytes.saturating_sub(80 << 10));
+        let [copy, left] =
+            [copy, ALLOCATOR.allocated().saturating_sub(before)].map(|bytes| bytes.saturating_sub(80 << 10));
         assert!(
             copy < original + original / 10 && left < original / 10,
             "{decision}: {copy} and {left} of {original} bytes"

@@ -78,6 +78,7 @@ impl Executor {
 
     pub(super) fn run(&self, task: &Task, readiness: &Readiness, mut scope: TaskScope<'_>) -> Vec<u8> {
         let store = &mut *scope.store;
+        draft::measure_copies(store, self.guard.as_ref().and_then(|guard| guard.gauges().allocated));
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
             load_watched(task, store, scope.source.as_deref_mut());
@@ -199,8 +200,9 @@ struct TaskCaller<'a> {
     limit: usize,
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
     is_full: bool,
-    /// The allocated memory beyond which commands that need more fail. It is set by the first of them.
-    ceiling: Option<u64>,
+    /// The allocated memory beyond which commands that need more fail, without a draft's copies. It is set by
+    /// the first of them.
+    ceiling: Option<i128>,
     readiness: &'a Readiness,
     scope: TaskScope<'a>,
 }
@@ -231,10 +233,10 @@ impl TaskCaller<'_> {
     /// Returns false if the commands before this one have taken far more memory than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
         let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else { return true };
-        let allocated = count();
-        let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
+        let allocated = i128::from(count()) - i128::from(draft::copied_bytes(self.scope.store));
+        let ceiling = self.ceiling.get_or_insert(allocated + i128::from(MAX_GROWTH));
         // An argument is also copied into the key and into the frame.
-        *ceiling += args.iter().map(|arg| 4 * (arg.len() as u64 + 32)).sum::<u64>();
+        *ceiling += args.iter().map(|arg| 4 * (arg.len() as i128 + 32)).sum::<i128>();
         allocated <= *ceiling
     }
 

@@ -27,7 +27,9 @@ use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
-pub use crate::store::draft::{end, enter, has_news, leave, load, memory, new, open_frames, trim};
+pub use crate::store::draft::{
+    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, trim,
+};
 use crate::store::draft::{holds, load_swapped};
 use crate::types::{Fields, Kind, Stream};
 

@@ -3,12 +3,17 @@
 mod cluster;
 mod random;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use cluster::{Cluster, START, run};
 
 use crate::testing::{bulk, frames_of, ok, restored, say};
-use crate::{EventFilter, EvictionOrder, Policy, Reply, Script, Store, draft, keys_of, results_of};
+use crate::{
+    Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies, Reply,
+    Script, Store, draft, keys_of, results_of,
+};
 
 fn texts(reply: Reply) -> Vec<String> {
     match reply {
@@ -215,15 +220,52 @@ fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
     let call = format!("EVALSHA {} 0", hash.escape_ascii());
     assert_eq!([cluster.task(&call), cluster.plain(0, &call)], [Reply::Integer(7), Reply::Integer(7)]);
     let library = b"#!lua name=lib\nredis.register_function('f', function() return 7 end)";
-    cluster.decide(|draft, _| {
-        crate::run_function_command(draft, &[b"LOAD", library], &mut crate::Replies::default())
-    });
+    cluster
+        .decide(|draft, _| crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default()));
     assert_eq!(
         (cluster.task("FCALL f 0"), cluster.sites[0].libraries().counts()),
         (Reply::Integer(7), (0, 0))
     );
     cluster.commit_all();
     assert_eq!(cluster.plain(2, "FCALL f 0"), Reply::Integer(7));
+}
+
+/// Executes the commands of a script in a draft, and pretends that the first copy takes a gigabyte.
+struct Measured<'a>(&'a mut Store, &'a mut Store);
+
+thread_local!(static READINGS: Cell<u64> = const { Cell::new(0) });
+
+/// Returns allocated memory that grows between the second and third reading: around the first copy.
+fn allocated() -> u64 {
+    u64::from(READINGS.replace(READINGS.get() + 1) >= 2) << 30
+}
+
+impl Caller for Measured<'_> {
+    fn store(&mut self) -> &mut Store {
+        self.0
+    }
+
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
+        draft::run(self.0, self.1, Database::STORED, command, &args[1..], out);
+    }
+
+    fn gauges(&self) -> Option<Gauges> {
+        Some(Gauges { clock: Duration::default, allocated: Some(allocated) })
+    }
+}
+
+#[test]
+fn a_copy_does_not_count_against_the_memory_budget_of_a_script() {
+    let mut replies = Replies::default();
+    cluster_with("RPUSH jobs a b").decide(|draft, source| {
+        draft::measure_copies(draft, Some(allocated));
+        let call: [&[u8]; 3] =
+            [b"EVAL", b"redis.call('LPOP', 'jobs') return redis.call('LPOP', 'jobs')", b"0"];
+        let mut script = Script::begin(draft, CommandSpec::find(&call).unwrap(), &call[1..]).unwrap();
+        script.run_at_once(&mut Measured(draft, source), &mut replies);
+        assert_eq!(draft::copied_bytes(draft), 1 << 30);
+    });
+    assert_eq!(replies.take(), [bulk("b")]);
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::command::CommandSpec;
 use crate::command::flag::FAST;
 use crate::database::RESERVED;
 use crate::protocol::Output;
+use crate::store::draft::copied_bytes;
 use crate::store::scripts::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
@@ -155,9 +156,10 @@ impl<'a> Context<'a> {
             Some(command) if let Some(error) = self.refusal(command, args) => out.error(&error),
             Some(command) if command.writes => {
                 self.state.has_written = true;
-                let before = self.memory();
+                let (before, copied) = (self.memory(), copied_bytes(self.caller.store()));
                 self.caller.call(command, args, out);
-                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before);
+                let copies = usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
+                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before + copies);
             }
             Some(command) => self.caller.call(command, args, out),
         }

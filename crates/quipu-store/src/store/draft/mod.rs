@@ -37,6 +37,9 @@ pub(crate) struct Draft {
     /// The host's steady clock at the last [`trim()`].
     trimmed: u64,
     sweep: LeftoverSweep,
+    /// The host's count of allocated bytes, and the sum by which copies have raised it.
+    allocated: Option<fn() -> u64>,
+    copied: u64,
 }
 
 impl Draft {
@@ -140,8 +143,22 @@ pub fn open_frames(draft: &Store) -> impl Iterator<Item = &Frame> {
 pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
     debug_assert_eq!(draft.history.known(source.me), source.last_number(), "the source has changed");
     if name != RESERVED && source.feed.hold(name, draft.draft.trimmed) {
+        let allocated = |draft: &Store| draft.draft.allocated.map_or(0, |count| count());
+        let before = allocated(draft);
         copy(draft, source, name);
+        draft.draft.copied += allocated(draft).saturating_sub(before);
     }
+}
+
+/// Lets a draft measure its copies with a function that returns the bytes which the process has allocated.
+pub fn measure_copies(draft: &mut Store, allocated: Option<fn() -> u64>) {
+    draft.draft.allocated = allocated;
+}
+
+/// Returns the measured size of all copies so far, in bytes, or 0 for a store that is no draft. Copies must not
+/// count against the memory budget of a task, or a script on a large key would be stopped halfway.
+pub const fn copied_bytes(draft: &Store) -> u64 {
+    draft.draft.copied
 }
 
 /// Returns true if the draft of `source` holds a key. Otherwise the source has the key's content.
