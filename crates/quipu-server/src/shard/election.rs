@@ -156,11 +156,15 @@ pub(crate) fn spare_voters(site: &Site, status: &ElectionStatus) -> isize {
 /// Returns the status of an elected home, and its problem.
 pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, Option<String>) {
     let causes = [
-        (Presence::Unreachable, "cannot be reached"),
-        (Presence::Replaced, "has another data directory or --vote no, and so no vote"),
+        (Presence::Unreachable, ["cannot be reached"; 2]),
+        (
+            Presence::Replaced,
+            ["has another data directory or --vote no", "have another data directory or --vote no"],
+        ),
     ];
-    let causes = causes.into_iter().filter_map(|(presence, cause)| {
+    let causes = causes.into_iter().filter_map(|(presence, [one, several])| {
         let names = names(&status.voters, |voter| site.presence_of(voter) == presence);
+        let cause = if names.len() == 1 { one } else { several };
         (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
     });
     let causes = causes.collect::<Vec<_>>().join(", and ");

@@ -188,6 +188,9 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
     std::thread::sleep(std::time::Duration::from_secs(4));
     assert!(template.client(0).call("GET last").starts_with("-LOADING this site is waiting"));
     sites.push(template.start(2));
+    // Two of three votes are lost with the volumes, so the operator must decide.
+    template.client(2).until("INFO replication", |info| info.contains("quipu-1 have another data directory"));
+    template.client(2).expect(&[("QUIPU.HOME * quipu-2 FORCE", "+OK")]);
     for at in 0..3 {
         template.client(at).until("GET last", |reply| reply == "\"1\"");
         assert_eq!(template.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-')), "$-1");
