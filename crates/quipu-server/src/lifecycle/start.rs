@@ -26,7 +26,7 @@ const SNAPSHOT_EVERY: u64 = 10_000;
 /// The size of the chunks in which a snapshot is made; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
-/// The field of the reserved key that marks the directory of a witness. A site would take it for an empty cluster.
+/// The reserved field that marks the directory of a witness, which a site would take for an empty cluster.
 const WITNESS: &[u8] = b"\0only votes";
 
 /// The result of opening a shard, beside the shard itself.

@@ -75,7 +75,7 @@ impl ElectionWatch {
         wal.disk().has_problem() || self.pending_sync.is_some_and(|(_, since)| now - since > timeout)
     }
 
-    /// Logs changes of the leader and of the voters, and disconnects the subscribers that depend on the leader.
+    /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.
     pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
         let status = site.election();
         // A site that hears of a leader only through a relay may not know its term.

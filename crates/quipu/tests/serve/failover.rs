@@ -75,7 +75,7 @@ impl Voters {
     }
 }
 
-/// Calls `attempt` until it returns something. Elections take a while, so frequent attempts would waste CPU time.
+/// Calls `attempt` until it returns something. It pauses in between, because elections take a while.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     crate::wait_for(what, || {
