@@ -410,7 +410,8 @@ fn changes_settle_once_the_chain_has_seen_them_or_has_ended_by_consent() {
         [("QUIPU.HOME * paris", None, true), ("QUIPU.HOME * tokyo FORCE", Some(1), false)]
     {
         let mut cluster = Cluster::new();
-        assert_eq!(site.map(|site| cluster.plain(site, line)).unwrap_or_else(|| cluster.task(line)), ok());
+        let reply = if let Some(site) = site { cluster.plain(site, line) } else { cluster.task(line) };
+        assert_eq!(reply, ok());
         cluster.commit_all();
         cluster.reload(0);
         assert!(!is_settled_after(&mut cluster, 1000), "{line}");

@@ -158,8 +158,8 @@ impl<'a> Context<'a> {
                 self.state.has_written = true;
                 let (before, copied) = (self.memory(), copied_bytes(self.caller.store()));
                 self.caller.call(command, args, out);
-                let copies = usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
-                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before + copies);
+                let exempt = usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
+                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before + exempt);
             }
             Some(command) => self.caller.call(command, args, out),
         }

@@ -38,7 +38,9 @@ impl Cluster {
             skews: [0; 3],
         };
         let paris = &mut cluster.sites[0];
-        NAMES.iter().for_each(|name| paris.write_reserved(name.as_bytes(), b"there"));
+        for name in NAMES {
+            paris.write_reserved(name.as_bytes(), b"there");
+        }
         paris.set_home(b"", "paris", false);
         paris.peers.note_candidates(
             NAMES.map(|name| Voter { name: name.into(), directory: 1, is_witness: false }).into(),
@@ -128,10 +130,10 @@ impl Cluster {
     /// Lets time pass, and trims the draft.
     pub(super) fn tick(&mut self, millis: u64) {
         self.elapsed += millis;
-        for site in 0..3 {
+        for (site, own) in NAMES.into_iter().enumerate() {
             let wall = self.wall(site);
             self.sites[site].set_time(wall);
-            let others = NAMES.into_iter().filter(|name| *name != NAMES[site]).map(NodeName::new);
+            let others = NAMES.into_iter().filter(|name| *name != own).map(NodeName::new);
             self.sites[site].settle(&others.collect::<Vec<_>>());
         }
         self.draft.set_time(self.wall(self.leader));

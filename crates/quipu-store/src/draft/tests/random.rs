@@ -49,7 +49,7 @@ impl Workload {
         let mut parts = template.split('$');
         let mut line = parts.next().unwrap().to_owned();
         for part in parts {
-            line += &match part.as_bytes()[0] {
+            let value = match part.as_bytes()[0] {
                 b'v' => ["a", "b", "c", "0", "1"][rng.usize(..5)].to_owned(),
                 b'i' => rng.u8(..10).to_string(),
                 b't' => rng.u64(1..3000).to_string(),
@@ -59,7 +59,7 @@ impl Workload {
                 b'a' => format!("{}{}", self.kinds[rng.usize(..self.kinds.len())], rng.u8(..2)),
                 kind => format!("{}{}", char::from(kind), rng.u8(..2)),
             };
-            line += &part[1..];
+            line.extend([&value, &part[1..]]);
         }
         (usize::from(rng.u8(..8) == 0), line)
     }

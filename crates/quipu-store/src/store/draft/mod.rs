@@ -178,7 +178,9 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     }
     let databases: Vec<Database> = (0..).map_while(|number| draft.databases.get(number)).collect();
     for name in draft.watches.names() {
-        databases.iter().for_each(|database| load(draft, source, &database.name_of(key_at(&name))));
+        for database in &databases {
+            load(draft, source, &database.name_of(key_at(&name)));
+        }
     }
 }
 

@@ -75,7 +75,9 @@ fn pin(draft: &Store, source: &mut Store) {
             let is_held = name == RESERVED || source.feed.note_use(name);
             debug_assert!(is_held, "a task has changed {} without loading it", name.escape_ascii());
         };
-        changes.iter().for_each(|change| pin(change.key()));
+        for change in &changes {
+            pin(change.key());
+        }
         while let Some(increment) = increments.next() {
             pin(increment.key);
         }
@@ -110,7 +112,9 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
         copy(draft, source, name);
     }
     let open = std::mem::take(&mut draft.draft.open);
-    open.iter().for_each(|open| apply(draft, open, &|name| outdated.iter().any(|other| other == name)));
+    for frame in &open {
+        apply(draft, frame, &|name| outdated.iter().any(|other| other == name));
+    }
     draft.draft.open = open;
 }
 
