@@ -3,7 +3,7 @@
 //!
 //! Each package has a [script](scripts) that uses it at two addresses at the same time. The script runs with one site, with two
 //! sites on loopback, and with two distant sites. A race can pass by luck, so a script that depends on the home also has a
-//! control run: without what it needs, it must lose its race.
+//! control run: without what it needs, it must lose its race. With `--failover`, there are three sites that elect their home.
 
 pub(crate) mod options;
 pub(crate) mod scripts;
@@ -33,7 +33,14 @@ struct Row {
 
 /// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let options = Options::parse(root, words)?;
+    let (failover, words): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| **word == "--failover");
+    let mut options = Options::parse(root, &words)?;
+    options.has_failover = !failover.is_empty();
+    // One site cannot elect a home.
+    options.runs.retain(|run| !options.has_failover || *run != Run::OneSite);
+    if options.runs.is_empty() {
+        return Err("--failover needs three sites; use `--runs loopback,distant,control`".to_owned());
+    }
     let scripts = options.select(scripts::packages(root)?)?;
     options.prepare(root, &scripts)?;
     let rows = options.run_each(&scripts, |script| row(root, &options, script));
@@ -106,6 +113,9 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
     } else {
         let round_trip_ms = if run == Run::Loopback { 0 } else { options.round_trip_ms };
         pair = Cluster::start(options, &data, round_trip_ms, configure)?;
+        if options.has_failover {
+            pair.sites[0].wait_to_lead()?;
+        }
         pair.ports()
     };
     let log = data.join("output.log");

@@ -99,6 +99,8 @@ Chores:
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
                   each job runs once. Both chores take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
                   `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)
+  clients --failover
+                  Race the packages at two of three sites with an elected home
   jobs --failover Run these queues at three sites with an elected home, which is killed and never restarted
   failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (3 minutes); `failover --help`
                   lists the faults and options

@@ -41,7 +41,7 @@ pub(crate) struct Options {
     /// The value of `quipu serve --consistency`, which replaces the settings of the scripts.
     pub(crate) consistency: Option<String>,
     pub(crate) runs: Vec<Run>,
-    /// True if the sites elect their home. Only `cargo xtask jobs` takes it.
+    /// True if the sites elect their home.
     pub(crate) has_failover: bool,
     must_build: bool,
     /// The number of scripts that run at the same time.

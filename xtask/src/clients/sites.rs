@@ -145,6 +145,17 @@ impl Site {
         }
     }
 
+    /// Waits for at most 30 seconds until this site is the elected home.
+    pub(crate) fn wait_to_lead(&self) -> Result<(), String> {
+        for _ in 0..600 {
+            if self.expect_to_lead().is_ok() {
+                break;
+            }
+            thread::sleep(Duration::from_millis(50));
+        }
+        self.expect_to_lead()
+    }
+
     pub(crate) fn set_mode(&self, prefix: &str, mode: &str) -> Result<(), String> {
         self.wait_for(&format!("QUIPU.CONSISTENCY {prefix} {mode}"), "+OK")
     }
