@@ -12,8 +12,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use tokio::sync::mpsc::{self, Receiver};
 
+use super::caller::HttpClient;
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::Text;
+use super::permits::admit_requests;
 use super::problem::Problem;
 use super::sources::random_name;
 use super::watch::{AnyEvent, OpenStream, Watch};
@@ -22,6 +24,9 @@ const MAX_SOURCES: usize = 100;
 
 /// The maximum number of keys in a stream of a client with a token.
 const MAX_KEYS: usize = 1000;
+
+/// The number of a stream's keys that count as one request for the rate of a client.
+const KEYS_PER_REQUEST: usize = 10;
 
 /// The keys to follow.
 #[derive(Deserialize, JsonSchema)]
@@ -124,6 +129,13 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     if source.len() > MAX_SOURCES || has_token && count > MAX_KEYS {
         let detail = format!("a stream may have {MAX_SOURCES} sources, and with a token {MAX_KEYS} keys");
         return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "name fewer"));
+    }
+    if let Some(grant) = call.grant().filter(|_| count >= KEYS_PER_REQUEST) {
+        let requests = (count / KEYS_PER_REQUEST) as u64;
+        let admit = async move |caller: &mut HttpClient| {
+            admit_requests(&mut caller.server.borrow_mut(), &grant, requests)
+        };
+        call.caller.perform(admit).await?;
     }
     // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
     if !prefix.is_empty() {

@@ -273,6 +273,10 @@ fn rates_sizes_and_streams_are_limited() {
     set("http-key-rate 0 http-client-rate 1");
     assert!(is_limited(&ada, "likes:3"));
     bob.ask("POST /v1/counters/likes:3", &json!({}), 200);
+    // A stream of many keys uses up the rate, too.
+    let cy = Page::new(&site, "cy");
+    cy.events(&["key=likes"; 500].join("&")).next();
+    cy.ask("POST /v1/counters/likes:3", &json!({}), 429);
 }
 
 #[test]
