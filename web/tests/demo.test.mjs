@@ -87,8 +87,8 @@ test("a lock and lamps are refused in plain words while their site cannot be rea
   await press(page, "Up click to cut the link between Tokyo and Oslo");
   await page.getByRole("status").getByText("Tokyo is cut off").waitFor();
   await press(page, "Take the lock in Tokyo");
-  // Tokyo notices the cut a moment later. Until then, it asks Paris, and gets no answer.
-  await page.getByRole("status").getByText(/Tokyo can neither take nor release the lock|Paris is the leader for the lock, and did not answer/).waitFor();
+  // Tokyo notices the cut a moment later. Until then, it asks the home, and gets no answer.
+  await page.getByRole("status").getByText(/Tokyo can neither take nor release the lock|No home has answered Tokyo/).waitFor();
   assert.deepEqual(await barriers(page), []);
   // Tokyo has three of the ten lamps.
   for (let lamp = 0; lamp < 4; lamp++) await press(page, "Buy a lamp in Tokyo");
@@ -124,12 +124,34 @@ test("a page that nobody sees receives nothing, and shows the present state late
   await Promise.all([hidden, other].map((page) => page.context().close()));
 });
 
+test("a lock and its fencing token survive when the home is killed", settings, async () => {
+  const page = await browser.reader({ bypassCSP: true });
+  await page.goto(address);
+  const home = await page.locator(".node.home strong").innerText();
+  const [holder, other] = ["Oslo", "Tokyo", "Paris"].filter((site) => site !== home);
+  await press(page, `Take the lock in ${holder}`);
+  const lock = page.locator("#lock").getByRole("group", { name: other });
+  const token = await lock.getByText(/^token \d+$/).innerText();
+  await press(page, `Kill the server in ${home}`);
+  await page.getByText(new RegExp(`has been elected as the home, in term \\d+. ${holder} still holds the lock, with the same fencing token`)).waitFor();
+  await page.getByText(/locks were granted again in \d+\.\d\d s/).waitFor();
+  assert.notEqual(await page.locator(".node.home strong").innerText(), home);
+  await press(page, `Take the lock in ${other}`);
+  await page.getByRole("status").getByText(`because ${holder} has it`).waitFor();
+  assert.equal(await lock.locator(".token").innerText(), token);
+  for (const colorScheme of /** @type {const} */ (["dark", "light"])) {
+    await page.emulateMedia({ colorScheme });
+    assert.deepEqual(await barriers(page), []);
+  }
+  await press(page, `Release the lock in ${holder}`);
+  await press(page, `Start the server in ${home}`);
+  await page.locator("#home").getByRole("group", { name: home }).getByText("follows").waitFor();
+  await page.context().close();
+});
+
 test("with all sites stopped, none decides about the lock", settings, async () => {
   const page = await browser.reader();
   await page.goto(address);
-  await press(page, "Up click to cut the link between Paris and Tokyo");
-  await page.getByText("Tokyo cannot ask, because the link is cut").waitFor();
-  await press(page, "Heal all links");
   for (const site of ["Paris", "Tokyo", "Oslo"]) await press(page, `Stop the server in ${site}`);
   await page.getByRole("status").getByText("no site runs now").waitFor();
   await page.getByText("No site is running that could grant it.").waitFor();

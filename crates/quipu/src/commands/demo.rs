@@ -26,7 +26,8 @@ use crate::terminal::{Paint, present, say};
 /// 20 seconds of load in virtual time. No files are written.
 ///
 /// With `--sites`, it starts three sites (replicas that accept writes) on this machine and opens a dashboard. There you
-/// can partition the sites, write to each, and watch them converge. Ctrl-C stops the sites and deletes their data.
+/// can partition the sites, write to each, and watch them converge. You can also kill the elected home (the leader for
+/// locks), and watch a lock survive. Ctrl-C stops the sites and deletes their data.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct DemoCommand {

@@ -117,9 +117,10 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
         demo.post(&format!("/sites/{site}/commands"), "INCR likes");
     }
     demo.until("each side has its own", |state| likes(state) == [2, 2, 2]);
+    demo.until("Tokyo has lost the home", |state| state["sites"][1]["home"] == "");
     demo.post("/sites/1/commands", "SET lock Tokyo NX PX 30000");
     let refused = demo.until("the lock is refused", |state| state["story"][0]["detail"].is_string());
-    assert!(refused["story"][0]["text"].as_str().unwrap().contains("Paris"), "{refused:#}");
+    assert!(refused["story"][0]["text"].as_str().unwrap().contains("home"), "{refused:#}");
     // Tokyo has three of the ten lamps.
     for _ in 0..4 {
         demo.post("/sites/1/commands", "QUIPU.STOCK TAKE lamps 1");
@@ -161,6 +162,31 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
 }
 
 #[test]
+fn a_lock_and_its_token_survive_the_kill_of_the_home() {
+    let demo = Demo::start();
+    let token = |state: &Json| state["fence"]["token"].as_str().unwrap().parse::<u64>().unwrap();
+    demo.post("/sites/2/commands", "SET lock Oslo NX PX 300000");
+    let before = demo.until("Oslo has a token", |state| state["fence"]["holder"] == "Oslo");
+    let home = before["home"].as_u64().unwrap();
+    demo.post(&format!("/sites/{home}/kill"), "");
+    let after = demo.until("another site is the home", |state| {
+        state["home"].as_u64().is_some_and(|new| new != home) && state["failover"].is_number()
+    });
+    let new = usize::try_from(after["home"].as_u64().unwrap()).unwrap();
+    assert_eq!(after["sites"][new]["lock"]["holder"], "Oslo", "{after:#}");
+    assert!(after["sites"][new]["term"].as_u64() > before["sites"][new]["term"].as_u64(), "{after:#}");
+    assert_eq!(token(&after), token(&before));
+
+    let commands = format!("/sites/{new}/commands");
+    demo.post(&commands, "SET lock Tokyo NX PX 300000");
+    demo.until("the lock is refused", |state| state["story"].to_string().contains("because Oslo has it"));
+    demo.post(&commands, "FCALL release 1 lock Oslo");
+    demo.post(&commands, "SET lock Tokyo NX PX 300000");
+    let next = demo.until("Tokyo has a token", |state| state["fence"]["holder"] == "Tokyo");
+    assert!(token(&next) > token(&before), "{next:#}");
+}
+
+#[test]
 fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     let mut demo = Demo::start();
     let (host, own) = (demo.host.clone(), format!("http://{}", demo.host));
@@ -182,6 +208,7 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
         ("/", "", 405),
         ("/sites/0/commands", "FLUSHALL", 400),
         ("/sites/3/commands", "INCR likes", 404),
+        ("/sites/3/kill", "", 404),
         ("/links/1/1/cut", "", 404),
         ("/links/0/1/burnt", "", 404),
     ] {

@@ -4,10 +4,10 @@
 /**
  * @typedef {{ holder: string, seconds: number }} Lock
  * @typedef {{ name: string, port: number, phase: "running" | "starting" | "stopped", group: number, likes: number,
- *   cart: Record<string, number>, left: number, here: number, lock: Lock | null, home: string }} Site
+ *   cart: Record<string, number>, left: number, here: number, lock: Lock | null, home: string, term: number }} Site
  * @typedef {{ id: number, text: string, detail: string | null }} Line
  * @typedef {{ sites: Site[], cuts: [number, number][], story: Line[],
- *   common: Common }} State
+ *   common: Common, home: number | null, fence: { holder: string, token: string } | null, failover: number | null }} State
  * @typedef {Pick<Site, "likes" | "cart" | "left">} Common
  * @typedef {{ update: (site: Site, state: State) => void }} Cell
  */
@@ -162,19 +162,24 @@ function marks(id, read) {
   };
 }
 
-/** Says which site decides about the lock, and which ones cannot ask it.
+/** Says which site decides about the lock, and what to try next.
  * @param {State} state
  */
-function showDecision(state) {
-  const about = find("#lock .about p");
-  const holders = new Set(state.sites.filter(({ phase }) => phase === "running").map(({ lock }) => lock?.holder));
-  find("#lock").classList.toggle("differs", holders.size > 1 && state.sites.some(({ group }) => group !== 0));
-  const home = state.sites.find(({ phase }) => phase === "running")?.home;
-  if (!home) return write(about, "No site is running that could grant it.");
-  const at = NAMES.indexOf(home);
-  const cut = NAMES.filter((_, site) => isCut(state, [Math.min(site, at), Math.max(site, at)]));
-  const rest = cut.length ? `${cut.join(" and ")} cannot ask, because the link is cut.` : "Try Tokyo while it is cut off.";
-  write(about, `${home} decides who has it. ${rest}`);
+function showDecision({ sites, home, failover }) {
+  const running = sites.filter(({ phase }) => phase === "running");
+  const holders = new Set(running.map(({ lock }) => lock?.holder));
+  find("#lock").classList.toggle("differs", holders.size > 1 && sites.some(({ group }) => group !== 0));
+  const majority = running.filter(({ group }) => running.filter((other) => other.group === group).length > 1);
+  const missing = running.length === 0 ? "No site is running that could grant it." : "Nobody can take it until there is a home.";
+  write(find("#lock .about p"), home === null ? missing : `${NAMES[home]} decides who has it. Each holder gets a higher fencing token.`);
+
+  const measured = failover === null ? "" : `After the last kill of a home, locks were granted again in ${failover.toFixed(2)} s. `;
+  let advice = "The sites elect it. Take the lock, and then kill the home.";
+  if (majority.length === 0) advice = "An election needs two sites that reach each other.";
+  else if (home === null) advice = "The sites are electing a new one.";
+  else if (running.length < sites.length) advice = "Start the stopped site before you kill another one.";
+  else if (sites[home].lock) advice = `Kill ${NAMES[home]}, and watch the lock.`;
+  write(find("#home .about p"), measured + advice);
 }
 
 const rows = [
@@ -212,17 +217,29 @@ const rows = [
     }];
   }),
   row("lock", "SET lock Paris NX PX 30000", (site, button) => {
-    const [name, rest] = [h("span"), h("span")];
+    const [name, rest, token] = [h("span"), h("span"), h("small", { class: "token" })];
     const holder = h("span", { class: "holder" }, name, " ", rest);
     const act = button("Take", "Take the lock", "");
-    return [h("div", {}, holder, act), ({ lock }) => {
+    return [h("div", {}, holder, act, token), ({ lock }, { fence }) => {
       const isOwn = lock?.holder === NAMES[site];
       write(name, lock ? `${lock.holder},` : "free");
       write(rest, lock ? `${lock.seconds} s` : "");
+      write(token, lock && lock.holder === fence?.holder ? `token ${fence.token}` : "");
       holder.classList.toggle("own", isOwn);
       write(act, isOwn ? "Release" : "Take");
       act.setAttribute("aria-label", `${isOwn ? "Release" : "Take"} the lock in ${NAMES[site]}`);
       act.dataset.command = isOwn ? `FCALL release 1 lock ${NAMES[site]}` : `SET lock ${NAMES[site]} NX PX 30000`;
+    }];
+  }),
+  row("home", "INFO replication", (site) => {
+    const [role, term] = [h("span"), h("small", { class: "term" })];
+    const label = h("span", { class: "holder" }, role, " ", term);
+    const kill = h("button", { type: "button", "aria-label": `Kill the server in ${NAMES[site]}`, click: () => void send(`/sites/${site}/kill`) }, "Kill");
+    return [h("div", {}, label, kill), (own, { home }) => {
+      const follows = own.home && own.home !== own.name ? `follows ${own.home}` : "has no home";
+      write(role, own.phase !== "running" ? own.phase : home === site ? "is the home" : follows);
+      write(term, own.phase === "running" ? `term ${own.term}` : "");
+      label.classList.toggle("own", home === site);
     }];
   }),
   row("power", "SHUTDOWN", (site, button) => {
@@ -290,10 +307,11 @@ function showMap(state) {
     button.setAttribute("aria-label", `${button.textContent} the link between ${one} and ${other}`);
   }
   nodes.forEach(({ node, note }, site) => {
-    const { phase, name, home } = state.sites[site];
+    const { phase } = state.sites[site];
+    node.classList.toggle("home", state.home === site);
     node.classList.toggle("off", phase !== "running");
     const isAlone = state.sites.filter(({ group }) => group === state.sites[site].group).length === 1;
-    write(note, phase === "running" ? (isAlone ? "cut off" : home === name ? "decides the lock" : "") : phase);
+    write(note, phase === "running" ? (isAlone ? "cut off" : state.home === site ? "home" : "") : phase);
   });
 }
 

@@ -83,6 +83,7 @@ fn serve(listener: TcpListener, port: u16, sites: Arc<Sites>) -> Result<(), Star
         .route("/", get(|| async { Html(PAGE) }))
         .route("/events", get(events))
         .route("/sites/{site}/commands", post(command))
+        .route("/sites/{site}/kill", post(kill))
         .route("/sites/{site}/start", post(start))
         .route("/links/{one}/{other}/{state}", post(link))
         .layer(from_fn_with_state(port, admit))
@@ -146,6 +147,17 @@ async fn command(State(sites): State<Arc<Sites>>, Path(site): Path<usize>, line:
     match tokio::task::spawn_blocking(move || sites.run(site, &line)).await {
         Ok(true) => StatusCode::NO_CONTENT,
         _ => StatusCode::BAD_REQUEST,
+    }
+}
+
+async fn kill(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> StatusCode {
+    if site >= SITES {
+        return StatusCode::NOT_FOUND;
+    }
+    // This waits for the election.
+    match tokio::task::spawn_blocking(move || sites.kill(site)).await {
+        Ok(()) => StatusCode::NO_CONTENT,
+        Err(_) => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 

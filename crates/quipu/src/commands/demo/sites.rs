@@ -13,9 +13,10 @@ use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
 use super::folder::Folder;
-use super::state::{Content, NAMES, Phase, State};
+use super::state::{Content, Fence, NAMES, Phase, State};
 use super::story::Story;
 use crate::exit::Exit;
+use crate::terminal::present;
 
 /// The ports from here on belong to the sites, if they are free.
 const FIRST_PORT: u16 = 7001;
@@ -37,6 +38,9 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Longest time for the reply to a command. A buyer waits up to 10 seconds for other sites.
 const LONG_PATIENCE: Duration = Duration::from_secs(12);
+
+/// Longest time for the home to report a fencing token. One that is cut off never does.
+const SHORT_PATIENCE: Duration = Duration::from_millis(250);
 
 /// The variables that each site gets.
 const GIVEN: [&str; 5] = ["QUIPU_SITE", "QUIPU_PORT", "QUIPU_DATA", "QUIPU_PEER", "QUIPU_ANNOUNCE"];
@@ -86,7 +90,7 @@ impl Sites {
         let others =
             others.filter(|name| name.starts_with("QUIPU_") && is_plain(name) && !GIVEN.contains(&&**name));
         let unset = others.fold("unset QUIPU_CONFIG".to_owned(), |line, name| line + " " + &name);
-        let command = format!("{unset}\nexec '{}' serve", program.replace('\'', r"'\''"));
+        let command = format!("{unset}\nexec '{}' serve --failover", program.replace('\'', r"'\''"));
         let start = Start { command, logs: folder.path.clone(), folders: folder.path.clone() };
         let names = NAMES.map(str::to_owned).to_vec();
         let cluster = Cluster::start(start, names, first_port).map_err(Exit::crash)?;
@@ -109,7 +113,7 @@ impl Sites {
         for _ in 0..START_LOOKS {
             self.look(&mut connections);
             let state = self.board().0.clone();
-            if state.is_settled() {
+            if state.is_settled() && state.can_fail_over() {
                 return self.furnish().map_err(Exit::crash);
             }
             if let Some(site) = state.sites.iter().position(|site| site.phase == Phase::Stopped) {
@@ -183,6 +187,25 @@ impl Sites {
         true
     }
 
+    /// Kills a site with `SIGKILL`. If it was the home, measures how long a decision at another site waits.
+    pub(super) fn kill(&self, site: usize) {
+        let state = self.board().0.clone();
+        let is_survivor = |other: &usize| *other != site && state.sites[*other].phase == Phase::Running;
+        let survivor = (0..3).find(is_survivor).filter(|_| state.home() == Some(site));
+        let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_PATIENCE).ok());
+        self.board().1.note_kill(site);
+        let killed = present();
+        self.cluster().kill_site(number(site));
+        self.call();
+        let Some(mut connection) = connection else { return };
+        self.board().0.failover = None;
+        // This fails if the other sites are no majority.
+        if connection.ask(&["SET", "failover", "1", "NX", "PX", "1"]).is_ok() {
+            self.board().0.failover = Some(killed.elapsed());
+        }
+        self.call();
+    }
+
     /// Starts a site that has stopped.
     pub(super) fn start_again(&self, site: usize) {
         // If this fails, the site is shown as stopped.
@@ -207,11 +230,19 @@ impl Sites {
     fn look(&self, connections: &mut [Option<RemoteConnection>; 3]) {
         let looks: Vec<(Phase, Option<Content>)> =
             (0..3).zip(connections).map(|(site, connection)| self.look_at(site, connection)).collect();
-        let (state, story) = &mut *self.board();
-        for ((site, (phase, content)), port) in state.sites.iter_mut().zip(looks).zip(&self.ports) {
+        let mut seen = self.board().0.clone();
+        let expiry = |state: &State| Some(state.sites[state.home()?].content.lock.as_ref()?.1);
+        let old_expiry = expiry(&seen);
+        for ((site, (phase, content)), port) in seen.sites.iter_mut().zip(looks).zip(&self.ports) {
             (site.phase, site.port) = (phase, *port);
             site.content = content.unwrap_or_else(|| std::mem::take(&mut site.content));
         }
+        // The same holder may have taken the lock again.
+        if seen.current_fence().is_none() || expiry(&seen) > old_expiry {
+            seen.fence = self.fence(&seen).or(seen.fence);
+        }
+        let (state, story) = &mut *self.board();
+        (state.sites, state.fence) = (seen.sites, seen.fence);
         story.observe(state);
         let mut page = state.json();
         page["story"] = story.json();
@@ -222,6 +253,15 @@ impl Sites {
             *old = page;
             is_new
         });
+    }
+
+    /// Asks the home for the fencing token of the lock, if the lock is held.
+    fn fence(&self, state: &State) -> Option<Fence> {
+        let home = state.home()?;
+        let Content { lock, term, .. } = &state.sites[home].content;
+        let (holder, _) = lock.clone()?;
+        let token = self.connect(home, SHORT_PATIENCE).ok()?.ask(&["QUIPU.FENCE", "lock"]).ok()?.pop()?;
+        Some(Fence { holder, token, term: *term })
     }
 
     fn look_at(&self, site: usize, connection: &mut Option<RemoteConnection>) -> (Phase, Option<Content>) {
@@ -267,12 +307,14 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let holder = ask("GET lock")?.pop();
     let rest = number(&ask("PTTL lock")?);
     let lock = holder.map(|holder| (holder, u64::try_from(rest).unwrap_or(0).div_ceil(1000)));
-    let home = ask("QUIPU.HOME")?.pop().unwrap_or_default();
     let info = ask("INFO replication")?.concat();
+    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+    let (home, term) = (field("home_leader:").to_owned(), field("home_term:").parse().unwrap_or(0));
+    let voters = field("home_voters:").split_terminator(',').count();
     let up_to_date = info.lines().filter(|line| line.contains(",link=up,lag_bytes=0,"));
     let up_to_date =
         up_to_date.filter_map(|line| Some(line.split_once("name=")?.1.split_once(',')?.0.to_owned()));
-    Ok(Content { likes, cart, stock, lock, home, up_to_date: up_to_date.collect() })
+    Ok(Content { likes, cart, stock, lock, home, term, voters, up_to_date: up_to_date.collect() })
 }
 
 fn number(site: usize) -> u16 {

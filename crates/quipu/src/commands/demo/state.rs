@@ -1,10 +1,11 @@
 //! The sites and their links, as the page shows them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-/// The names of the sites. The first one founds the cluster, and is the home.
+/// The names of the sites. The first one founds the cluster, and is the first home.
 pub(super) const NAMES: [&str; 3] = ["Paris", "Tokyo", "Oslo"];
 
 /// The sites and the links that are cut.
@@ -13,6 +14,19 @@ pub(super) struct State {
     pub(super) sites: [Site; 3],
     /// Pairs of sites, the smaller number first.
     pub(super) cuts: BTreeSet<(usize, usize)>,
+    /// The latest fencing token that a home has reported.
+    pub(super) fence: Option<Fence>,
+    /// The time for which a decision had to wait when the home was last killed.
+    pub(super) failover: Option<Duration>,
+}
+
+/// The fencing token of a holder of the lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Fence {
+    pub(super) holder: String,
+    pub(super) token: String,
+    /// The term of the home that has reported it.
+    pub(super) term: u64,
 }
 
 /// One site.
@@ -42,8 +56,12 @@ pub(super) struct Content {
     pub(super) stock: (i64, i64),
     /// The holder, and the seconds until the lock expires.
     pub(super) lock: Option<(String, u64)>,
-    /// The site that decides about the lock.
+    /// The elected home, which decides about the lock. Empty if this site knows none.
     pub(super) home: String,
+    /// The number of the latest election that this site knows.
+    pub(super) term: u64,
+    /// The number of voters.
+    pub(super) voters: usize,
     /// The linked sites that have everything that this one has.
     pub(super) up_to_date: BTreeSet<String>,
 }
@@ -67,12 +85,25 @@ impl State {
         groups
     }
 
-    /// Returns the site that decides about the lock, if all running sites name the same one.
-    pub(super) fn home(&self) -> Option<&str> {
-        let mut homes =
-            self.sites.iter().filter(|site| site.phase == Phase::Running).map(|site| &*site.content.home);
-        let home = homes.next()?;
-        homes.all(|other| other == home).then_some(home)
+    /// Returns the elected home. A deposed one may not know it yet, so the highest term counts.
+    pub(super) fn home(&self) -> Option<usize> {
+        let leads = |site: &usize| {
+            self.sites[*site].phase == Phase::Running && self.sites[*site].content.home == NAMES[*site]
+        };
+        (0..3).filter(leads).max_by_key(|site| self.sites[*site].content.term)
+    }
+
+    /// Returns true if there is a home, and each site follows it and knows three voters.
+    pub(super) fn can_fail_over(&self) -> bool {
+        let follows = |site: &Site, home: usize| site.content.home == NAMES[home] && site.content.voters == 3;
+        self.home().is_some_and(|home| self.sites.iter().all(|site| follows(site, home)))
+    }
+
+    /// Returns the fencing token of the holder that the home knows, if this home has reported it.
+    pub(super) fn current_fence(&self) -> Option<&Fence> {
+        let Content { lock, term, .. } = &self.sites[self.home()?].content;
+        let (holder, _) = lock.as_ref()?;
+        self.fence.as_ref().filter(|fence| fence.holder == *holder && fence.term == *term)
     }
 
     /// Returns true if all sites run, and have exchanged everything over the links that are not cut.
@@ -88,7 +119,7 @@ impl State {
     pub(super) fn json(&self) -> Json {
         let groups = self.groups();
         let sites = NAMES.iter().zip(&self.sites).zip(groups).map(|((name, site), group)| {
-            let Content { likes, cart, stock: (left, here), lock, home, .. } = &site.content;
+            let Content { likes, cart, stock: (left, here), lock, home, term, .. } = &site.content;
             let lock = lock.as_ref().map(|(holder, seconds)| json!({"holder": holder, "seconds": seconds}));
             let phase = match site.phase {
                 Phase::Stopped => "stopped",
@@ -98,9 +129,15 @@ impl State {
             json!({
                 "name": name, "port": site.port, "phase": phase, "group": group,
                 "likes": likes, "cart": cart, "left": left, "here": here, "lock": lock, "home": home,
+                "term": term,
             })
         });
-        json!({"sites": sites.collect::<Vec<_>>(), "cuts": self.cuts})
+        // A token is text, because JavaScript would round it.
+        let fence = self.fence.as_ref().map(|fence| json!({"holder": fence.holder, "token": fence.token}));
+        json!({
+            "sites": sites.collect::<Vec<_>>(), "cuts": self.cuts, "home": self.home(), "fence": fence,
+            "failover": self.failover.map(|wait| wait.as_secs_f64()),
+        })
     }
 }
 
@@ -121,5 +158,17 @@ mod tests {
         state.cuts.clear();
         state.sites[2].phase = Phase::Stopped;
         assert_eq!(state.groups(), [0, 0, 2]);
+    }
+
+    #[test]
+    fn the_home_is_the_running_leader_with_the_highest_term() {
+        let mut state = State::default();
+        for (site, (home, term)) in state.sites.iter_mut().zip([("Paris", 1), ("Tokyo", 2), ("Tokyo", 2)]) {
+            (site.phase, site.content.home, site.content.term) = (Phase::Running, home.into(), term);
+        }
+        assert_eq!(state.home(), Some(1));
+        state.sites[0].content.home.clear();
+        state.sites[1].phase = Phase::Stopped;
+        assert_eq!(state.home(), None, "Oslo has not noticed yet");
     }
 }

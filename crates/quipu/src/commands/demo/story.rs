@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::{Value as Json, json};
 
-use super::state::{Content, NAMES, Phase, Site, State};
+use super::state::{Content, Fence, NAMES, Phase, Site, State};
 
 /// Number of sentences that the page shows.
 const SHOWN: usize = 5;
@@ -16,7 +16,10 @@ pub(super) struct Story {
     count: u64,
     lines: VecDeque<Json>,
     seen: State,
-    home: String,
+    /// The latest home, and its term.
+    home: Option<(usize, u64)>,
+    /// The sites that the page has killed, until that is told.
+    killed: [bool; 3],
     /// The content that all sites had when they last were equal.
     common: Content,
     /// Likes that the page has counted at each site since then.
@@ -41,21 +44,25 @@ impl Story {
         self.counted[site] += 1;
     }
 
+    /// Notes that the page kills a site.
+    pub(super) const fn note_kill(&mut self, site: usize) {
+        self.killed[site] = true;
+    }
+
     /// Tells about a client that did not get the lock or a lamp. `refusal` is the server's error. Without one, another client has the
     /// lock.
     pub(super) fn refuse(&mut self, site: usize, refusal: Option<&str>) {
         let (name, content) = (NAMES[site], &self.seen.sites[site].content);
-        let home = &content.home;
         let text = match refusal {
             None => {
                 let holder = content.lock.as_ref().map_or("another client", |(holder, _)| holder);
                 format!("{name} does not get the lock, because {holder} has it.")
             }
             Some(error) if error.starts_with("LOADING") => format!(
-                "{name} can neither take nor release the lock: its leader, {home}, is unreachable. This keeps two clients from holding it."
+                "{name} can neither take nor release the lock: it reaches no home, and cannot elect one without a majority. This keeps two clients from holding it."
             ),
             Some(error) if error.starts_with("TIMEOUT") => {
-                format!("{home} is the leader for the lock, and did not answer {name} in time.")
+                format!("No home has answered {name} in time. A home needs two of the three sites.")
             }
             Some(error) if error.starts_with("SOLDOUT") => "All lamps are sold, and none twice.".into(),
             Some(error) if error.starts_with("UNREACHABLE") => format!(
@@ -69,7 +76,9 @@ impl Story {
     /// Compares the state with the previous one, and tells what has happened.
     pub(super) fn observe(&mut self, state: &State) {
         let groups = state.groups();
-        for text in [stopped(&self.seen, state), parted(&self.seen, state)].into_iter().flatten() {
+        for text in
+            [stopped(&self.seen, state, &mut self.killed), parted(&self.seen, state)].into_iter().flatten()
+        {
             self.tell(&text, None);
         }
         let is_whole = groups == [0; 3];
@@ -84,13 +93,28 @@ impl Story {
             }
             (self.common, self.counted) = (first.content.clone(), [0; 3]);
         }
-        if let Some(home) = state.home().filter(|home| *home != self.home) {
-            let old = std::mem::replace(&mut self.home, home.to_owned());
-            if !old.is_empty() {
-                self.tell(&format!("{home} has replaced {old} as the leader for the lock."), None);
+        // The story of an election needs the fencing token, which a new home reports a moment later.
+        let is_ready =
+            |home: &usize| state.sites[*home].content.lock.is_none() || state.current_fence().is_some();
+        if let Some(home) = state.home().filter(is_ready) {
+            let term = state.sites[home].content.term;
+            if self.home.is_some_and(|(old, old_term)| old != home && old_term < term) {
+                self.tell(&self.elected(state, home, term), None);
             }
+            self.home = self.home.filter(|(_, old_term)| *old_term > term).or(Some((home, term)));
         }
         self.seen = state.clone();
+    }
+
+    /// Describes a new home, and what has become of the lock.
+    fn elected(&self, state: &State, home: usize, term: u64) -> String {
+        let elected = format!("{} has been elected as the home, in term {term}.", NAMES[home]);
+        let Some(Fence { holder, token, .. }) = state.current_fence() else { return elected };
+        if self.seen.fence.as_ref().is_some_and(|old| old.token == *token) {
+            format!("{elected} {holder} still holds the lock, with the same fencing token.")
+        } else {
+            format!("{elected} {holder} holds the lock.")
+        }
     }
 
     /// Describes how sites that were apart have become equal.
@@ -166,20 +190,23 @@ impl Story {
     }
 }
 
-/// Says which sites have stopped, and which ones go on.
-fn stopped(old: &State, new: &State) -> Option<String> {
+/// Says which sites have stopped, and which ones go on. Clears their entries in `killed`.
+fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     let names = |is_wanted: &dyn Fn(usize) -> bool| -> Vec<&str> {
         (0..3).filter(|site| is_wanted(*site)).map(|site| NAMES[site]).collect()
     };
     let is_stopped = |state: &State, site: usize| state.sites[site].phase == Phase::Stopped;
-    let stopped = names(&|site| !is_stopped(old, site) && is_stopped(new, site));
+    let has_stopped = |site| !is_stopped(old, site) && is_stopped(new, site);
+    let stopped = names(&has_stopped);
+    let kills = (0..3).filter(|site| has_stopped(*site) && std::mem::take(&mut killed[*site])).count();
+    let how = if kills == stopped.len() { "been killed" } else { "stopped" };
     let (have, data) = if stopped.len() == 1 { ("has", "Its data is") } else { ("have", "Their data is") };
     let others = match *names(&|site| !is_stopped(new, site)) {
         [] => "no site runs now".to_owned(),
         [other] => format!("{other} keeps running"),
         _ => "the others keep running".to_owned(),
     };
-    (!stopped.is_empty()).then(|| format!("{} {have} stopped. {data} on disk, and {others}.", list(&stopped)))
+    (!stopped.is_empty()).then(|| format!("{} {have} {how}. {data} on disk, and {others}.", list(&stopped)))
 }
 
 /// Says what a new cut means for the sites.
@@ -193,21 +220,11 @@ fn parted(old: &State, new: &State) -> Option<String> {
     let members = |group: usize| groups.iter().filter(|other| **other == group).count();
     let alone: Vec<usize> = (0..3).filter(|site| members(groups[*site]) == 1).collect();
     Some(match *alone {
-        [] => {
-            let way = format!(
-                "{} have no link, so their changes travel through {}.",
-                list(&pair),
-                NAMES[3 - one - other]
-            );
-            match new.home().and_then(|home| pair.iter().position(|name| *name == home)) {
-                Some(home) => format!(
-                    "{way} But {} cannot take the lock: it must ask {} itself.",
-                    pair[1 - home],
-                    pair[home]
-                ),
-                None => way,
-            }
-        }
+        [] => format!(
+            "{} have no link, so their changes travel through {}.",
+            list(&pair),
+            NAMES[3 - one - other]
+        ),
         [site] => format!("{} is cut off. All three still accept every write.", NAMES[site]),
         _ => "No site reaches another. All of them still accept every write.".into(),
     })
@@ -310,12 +327,10 @@ mod tests {
     #[test]
     fn a_refused_lock_is_explained_in_plain_words() {
         let mut story = Story::default();
-        let mut state = state([0; 3], true);
-        state.sites[1].content.home = "Paris".into();
-        story.observe(&state);
-        story.refuse(1, Some("LOADING Paris decides about this key and cannot be reached"));
+        story.observe(&state([0; 3], true));
+        story.refuse(1, Some("LOADING no home can be reached"));
         let line = &story.json()[0];
-        assert!(line["text"].as_str().unwrap().contains("its leader, Paris, is unreachable"));
+        assert!(line["text"].as_str().unwrap().contains("it reaches no home"));
         assert!(line["detail"].as_str().unwrap().starts_with("LOADING"));
     }
 
@@ -342,21 +357,31 @@ mod tests {
     }
 
     #[test]
-    fn one_cut_link_keeps_a_site_from_the_lock_only_if_the_other_end_decides() {
-        let told = |cut: (usize, usize)| {
-            let mut state = state([0; 3], false);
-            state.sites.iter_mut().for_each(|site| site.content.home = "Paris".into());
-            let mut story = Story::default();
+    fn a_failover_is_told_with_the_holder_and_its_token() {
+        let told = |new_token: &str| {
+            let (mut story, mut state) = (Story::default(), state([0; 3], false));
+            let elect = |state: &mut State, home: &str, term, token: &str| {
+                for Site { content, .. } in &mut state.sites {
+                    (content.home, content.term, content.lock) =
+                        (home.into(), term, Some(("Oslo".into(), 30)));
+                }
+                state.fence = Some(Fence { holder: "Oslo".into(), token: token.into(), term });
+            };
+            elect(&mut state, "Paris", 1, "7");
             story.observe(&state);
-            state.cuts = [cut].into();
+            story.note_kill(0);
+            state.sites[0].phase = Phase::Stopped;
+            story.observe(&state);
+            assert!(story.json()[0]["text"].as_str().unwrap().starts_with("Paris has been killed."));
+            let old_fence = state.fence.clone();
+            elect(&mut state, "Tokyo", 2, new_token);
+            story.observe(&State { fence: old_fence, ..state.clone() });
             story.observe(&state);
             story.json()[0]["text"].as_str().unwrap().to_owned()
         };
-        assert_eq!(
-            told((0, 1)),
-            "Paris and Tokyo have no link, so their changes travel through Oslo. But Tokyo cannot take the lock: it must ask Paris itself."
-        );
-        assert_eq!(told((1, 2)), "Tokyo and Oslo have no link, so their changes travel through Paris.");
+        let elected = "Tokyo has been elected as the home, in term 2. Oslo";
+        assert_eq!(told("7"), format!("{elected} still holds the lock, with the same fencing token."));
+        assert_eq!(told("8"), format!("{elected} holds the lock."));
     }
 
     #[test]
