@@ -65,6 +65,31 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     }
 }
 
+#[test]
+fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
+    let test = |command: &str| {
+        let load = "test -w queue --rate 100 --concurrency 3n --time-limit 9 --quiet-time 2 --out run --json";
+        let words: Vec<_> = load.split(' ').chain(["--faults", "3:kill:n0", "--start", command]).collect();
+        crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &Folder::new().0)
+    };
+    let fixed = std::thread::spawn(move || test("quipu serve"));
+    let elected = test("quipu serve --failover --consistency strong");
+    // A valid verdict also needs the final reads of the dead site's clients.
+    assert_eq!(elected.code, Some(0), "{elected:?}");
+    let outage = &elected.json()["outage"];
+    assert_eq!(outage["healthy-nodes"], serde_json::json!(["n1", "n2"]));
+    assert_eq!(outage["recovered?"], true, "{elected:?}");
+    let fixed = fixed.join().unwrap();
+    assert_eq!(fixed.json()["outage"]["recovered?"], false, "{fixed:?}");
+}
+
+#[test]
+fn a_script_needs_servers_that_the_test_starts() {
+    let ended = Folder::new().quipu("test --faults 1:kill:n0");
+    assert_eq!((ended.code, &*ended.stdout), (Some(254), ""), "{ended:?}");
+    assert!(ended.stderr.contains("--faults requires --start"), "{ended:?}");
+}
+
 /// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
 fn test_order(command: &str) -> [Ended; 2] {
     // With this seed, the home is available for about half of the time.
