@@ -61,6 +61,11 @@ pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
     }
 }
 
+/// Applies all frames that a store lacks and can apply, whatever their order.
+pub(crate) fn receive_all(store: &mut Store, frames: &[Frame]) {
+    while frames.iter().filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0 {}
+}
+
 pub(crate) fn old_store(name: &str) -> Store {
     Store::new(id(name, 1), 7)
 }

@@ -266,3 +266,79 @@ fn remove_members(parts: &mut Parts, members: &[&Bytes], author: &Author<'_>) {
         set.remove(author, members);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use fastrand::Rng;
+
+    use crate::testing::{apply, frames_of, pass, receive_all, restored, say, say_all, store_at};
+    use crate::{Reply, Store};
+
+    const START: u64 = 1_000_000;
+
+    #[test]
+    fn a_value_written_just_after_an_expiry_survives_the_next_mark() {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+        say_all(&mut tokyo, "SADD k x; PEXPIRE k 300");
+        tokyo.set_time(START + 310);
+        say_all(&mut tokyo, "SADD k a; PEXPIRE k 600");
+        pass(&mut tokyo, &mut paris);
+        paris.set_time(START + 800);
+        say(&mut paris, "PERSIST k");
+        tokyo.set_time(START + 1000);
+        say(&mut tokyo, "SADD k b");
+
+        let persist = frames_of(&mut paris);
+        pass(&mut tokyo, &mut paris);
+        apply(&mut tokyo, &persist);
+
+        paris.set_time(START + 1000);
+        for site in [&mut restored(&tokyo, "copy", 1), &mut paris, &mut tokyo] {
+            site.set_time(START + 1000);
+            assert_eq!(say(site, "SCARD k"), Reply::Integer(2));
+        }
+    }
+
+    #[test]
+    fn sites_agree_on_which_values_short_ttls_hide() {
+        // With the last seed, a removed mark moves a value behind a concurrent expiry.
+        for seed in (0..100).chain([3788]) {
+            let mut rng = Rng::with_seed(seed);
+            let (mut now, scale) = (START, rng.u64(20..150));
+            let mut sites = ["paris", "tokyo", "lima"].map(|name| store_at(name, 1, now));
+            let (mut frames, mut story) = (Vec::new(), Vec::new());
+            for step in 0..rng.usize(5..50) {
+                let at = rng.usize(..sites.len());
+                now += rng.u64(..scale);
+                sites[at].set_time(now);
+                if rng.bool() {
+                    rng.shuffle(&mut frames);
+                    receive_all(&mut sites[at], &frames[..frames.len() * 7 / 8]);
+                }
+                let command = match rng.u8(..10) {
+                    0 => "DEL k".to_owned(),
+                    1 => "PERSIST k".to_owned(),
+                    2..5 => format!("PEXPIRE k {}", rng.u64(1..3 * scale)),
+                    _ => format!("SADD k {step}"),
+                };
+                say(&mut sites[at], &command);
+                story.push((at, now, command));
+                frames.extend(frames_of(&mut sites[at]));
+            }
+            let mut merged = restored(&sites[0], "copy", 1);
+            sites[1..].iter().for_each(|site| merged.merge(site.snapshot()).unwrap());
+            // A site removes its own TTL from a key that others have emptied, which is one more frame.
+            for site in (0..3 * sites.len()).map(|turn| turn % 3) {
+                receive_all(&mut sites[site], &frames);
+                frames.extend(frames_of(&mut sites[site]));
+            }
+            let value = |site: &mut Store| {
+                receive_all(site, &frames);
+                site.set_time(now);
+                (site.dump().remove(&b"k"[..]), say(site, "SCARD k"))
+            };
+            let values: Vec<_> = sites.iter_mut().chain([&mut merged]).map(value).collect();
+            assert!(values.iter().all(|value| *value == values[0]), "seed {seed}: {values:?}\n{story:?}");
+        }
+    }
+}

@@ -41,7 +41,7 @@ pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
 
 /// The times at which the values of one key were written.
 pub(crate) struct WriteTimes<'a> {
-    /// The marks, and their times.
+    /// The marks in the order of their dots, each with the latest time of its incarnation's marks so far.
     marks: SmallVec<[(Dot, u64); 2]>,
     history: &'a History,
 }
@@ -49,9 +49,9 @@ pub(crate) struct WriteTimes<'a> {
 impl WriteTimes<'_> {
     /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
     pub(crate) fn at(&self, dot: Dot) -> u64 {
-        let is_before = |mark: Dot| mark.incarnation() == dot.incarnation() && mark.number() < dot.number();
-        let marked = self.marks.iter().filter(|(mark, _)| is_before(*mark)).map(|(_, time)| *time);
-        marked.max().unwrap_or(0).max(self.history.time(dot))
+        let before = &self.marks[..self.marks.partition_point(|(mark, _)| *mark < dot)];
+        let mark = before.last().filter(|(mark, _)| mark.incarnation() == dot.incarnation());
+        mark.map_or(0, |(_, time)| *time).max(self.history.time(dot))
     }
 }
 
@@ -178,8 +178,14 @@ impl Expiries {
 
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
-        let mut marks = SmallVec::new();
+        let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
         self.marks().for_each(|mark| marks.push((mark.dot, mark.since)));
+        ordered::sort(&mut marks);
+        for at in 1..marks.len() {
+            if marks[at].0.incarnation() == marks[at - 1].0.incarnation() {
+                marks[at].1 = marks[at].1.max(marks[at - 1].1);
+            }
+        }
         WriteTimes { marks, history }
     }
 
@@ -192,6 +198,11 @@ impl Expiries {
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
         let marks = self.marks().filter(|mark| mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
+    }
+
+    /// Returns the number of marks, without the one that the change `dot` has set.
+    pub(crate) fn marks_besides(&self, dot: Dot) -> usize {
+        self.marks().filter(|mark| mark.dot != dot).count()
     }
 
     /// Returns the time of the first mark, or 0.
@@ -224,12 +235,21 @@ impl Expiries {
         self.0.push(Expiry { dot: author.dot, since: since | RETAINED, until });
     }
 
-    /// Adds an expiry. A mark replaces the earlier one of the same incarnation.
     pub(crate) fn add(&mut self, expiry: Expiry) {
-        if expiry.is_mark() {
-            self.0.retain(|mark| !mark.is_mark() || mark.dot.incarnation() != expiry.dot.incarnation());
-        }
         self.0.push(expiry);
+    }
+
+    /// Replaces the expiries that the author had seen, as [`Expiries::clear`] does.
+    ///
+    /// A mark also replaces its incarnation's earlier marks, except those for an expiry in `keeps`. They still
+    /// show which values were written after that expiry.
+    pub(crate) fn replace(&mut self, author: &Author<'_>, expiry: Expiry, keeps: &[u64]) {
+        self.clear(author, keeps);
+        if expiry.is_mark() {
+            let is_own = |old: &Expiry| old.is_mark() && old.dot.incarnation() == expiry.dot.incarnation();
+            self.0.retain(|old| !is_own(old) || keeps.contains(&old.until));
+        }
+        self.add(expiry);
     }
 }
 

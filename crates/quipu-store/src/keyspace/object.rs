@@ -192,7 +192,12 @@ impl Object {
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, env);
+        let marks = self.expired.as_ref().map(|_| self.expiries.marks_besides(author.dot));
         self.apply_to_expiries(change, author, env.history);
+        if marks.is_some_and(|marks| self.expiries.marks_besides(author.dot) < marks) {
+            // The values after a removed mark now count with their rounded times.
+            self.join_expired(env.seed);
+        }
         self.tidy();
         if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
             is_moved |= self.arrange(env);
@@ -294,17 +299,14 @@ impl Object {
         match change {
             // A concurrent expiry is for another value.
             Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
-                self.expiries.clear(author, &[]);
-                self.expiries.add(Expiry::of_write(dot, *time, history));
+                self.expiries.replace(author, Expiry::of_write(dot, *time, history), &[]);
             }
             Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
             Change::Expire { expiry, .. } => {
-                self.expiries.clear(author, &[]);
-                self.expiries.add(Expiry { dot, since: history.time(dot), until: *expiry });
+                self.expiries.replace(author, Expiry { dot, since: history.time(dot), until: *expiry }, &[]);
             }
             Change::Expiry { since, until, keeps, .. } => {
-                self.expiries.clear(author, keeps);
-                self.expiries.add(Expiry { dot, since: *since, until: *until });
+                self.expiries.replace(author, Expiry { dot, since: *since, until: *until }, keeps);
             }
             Change::Retain { since, until, .. } => self.expiries.retain(author, *since, *until),
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),

@@ -4,8 +4,10 @@ use fastrand::Rng;
 use quipu_crdt::text::Offset;
 use quipu_crdt::{Cart, Causal, Document, GCounter, Json, Lattice, OrSet, Step, Text, wire};
 
-use crate::testing::{bulk, call, frames_of, id, ok, old_store, pair, pass, restored, say, store, store_at};
-use crate::{Frame, Receipt, Reply, Store};
+use crate::testing::{
+    bulk, call, frames_of, id, ok, old_store, pair, pass, receive_all, restored, say, store, store_at,
+};
+use crate::{Reply, Store};
 
 const NEWS: Reply = Reply::Integer(1);
 
@@ -176,13 +178,13 @@ fn a_reader_gets_the_deltas_after_its_cursor_or_learns_that_it_cannot() {
         parts.remove(0)
     };
     state(&mut paris, "JOIN", &[&ada.append("a")]);
-    let mut reader = ada.text.clone();
+    let mut follower = ada.text.clone();
     assert_eq!([follow(&mut paris), follow(&mut paris)], [Reply::Null, bulk("")]);
     for count in [1, 5] {
         (0..count).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("bc")]));
         state(&mut paris, "JOIN", &[&ada.delete(0, 1)]);
-        reader.join(&wire::decode(&bytes(follow(&mut paris))).unwrap());
-        assert_eq!(reader, ada.text);
+        follower.join(&wire::decode(&bytes(follow(&mut paris))).unwrap());
+        assert_eq!(follower, ada.text);
     }
     (0..100).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("d")]));
     assert_eq!(follow(&mut paris), Reply::Null, "too many deltas");
@@ -238,10 +240,6 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
 }
 
 /// Applies frames in any order that their causes allow.
-fn receive_all(store: &mut Store, frames: &[Frame]) {
-    while frames.iter().filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0 {}
-}
-
 #[test]
 fn sites_converge_by_frames_and_by_snapshots() {
     let mut with_state = 0;
