@@ -1,4 +1,6 @@
 //! The settings of a site.
+//!
+//! Imports: `protocol`.
 
 use std::num::NonZeroU64;
 

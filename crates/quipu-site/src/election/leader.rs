@@ -100,7 +100,7 @@ impl Leader {
                 self.homes.receive(incarnation, before, version, requests, peers, &mut self.draft);
             }
             Some(Message::Script { hash, text }) => {
-                self.homes.receive_script(site, hash, text.map(|text| &text[..]))
+                self.homes.receive_script(site, hash, text.map(|text| &text[..]));
             }
             _ => return Err(Reason::damaged(())),
         }

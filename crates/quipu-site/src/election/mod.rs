@@ -185,7 +185,9 @@ impl Election {
         self.host.linked.remove(&name);
         if let Some(Joined { chain, raft, leader, .. }) = &mut self.joined {
             raft.unlink(name, &mut Host { chain: *chain, state: &mut self.host, cx });
-            leader.iter_mut().for_each(|leader| leader.unlink(name));
+            if let Some(leader) = leader {
+                leader.unlink(name);
+            }
         }
     }
 
@@ -208,7 +210,9 @@ impl Election {
                 .joined
                 .as_ref()
                 .map_or_else(|| self.recovered.checkpoint(), |joined| joined.raft.checkpoint());
-            records.iter().for_each(|record| host::append(record, cx));
+            for record in &records {
+                host::append(record, cx);
+            }
         }
     }
 
@@ -330,7 +334,7 @@ impl Election {
         }
         match cx.store.homes.chain().map(|chain| chain.id) {
             Some(chain) if self.joined.as_ref().is_none_or(|joined| joined.chain != chain) => {
-                self.join(chain, peers, cx)
+                self.join(chain, peers, cx);
             }
             chain => self.is_active = chain.is_some(),
         }

@@ -144,10 +144,10 @@ mod tests {
 
     #[test]
     fn nothing_after_a_gap_counts_until_the_next_session() {
+        use Arrival::{First, Next, Stray};
         let mut sessions = Sessions::default();
         let arrivals = [(5, 1), (5, 0), (5, 1), (5, 3), (5, 4), (6, 0)]
             .map(|(session, sequence)| receive(&mut sessions, "tokyo", session, sequence));
-        use Arrival::{First, Next, Stray};
         assert_eq!(arrivals, [Stray, First, Next, Stray, Stray, First]);
         assert!(sessions.end_via("tokyo".into()).is_some());
         assert_eq!(receive(&mut sessions, "tokyo", 6, 1), Stray);

@@ -5,7 +5,7 @@ use quipu_store::{ELECTIONS, Voter, move_home};
 use crate::home::Homes;
 use crate::protocol::Role;
 use crate::replica::{Cx, members};
-use crate::replication::{Peers, VoteLinks};
+use crate::replication::{Peer, Peers, VoteLinks};
 
 /// Tells the store which sites could be the first voters. Begins to elect if the cluster was founded for that.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
@@ -33,7 +33,7 @@ fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
     let own = Some(cx.store.directories.own()).filter(|_| cx.replica.settings().role == Role::Voter);
     let others = members::others(cx.store).into_iter().map(|name| {
         let is_fit = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
-        (name, peers.get_linked(name).filter(|_| is_fit).and_then(|peer| peer.voter()), false)
+        (name, peers.get_linked(name).filter(|_| is_fit).and_then(Peer::voter), false)
     });
     let witnesses = links.iter().map(|(name, hello)| (name, Some(hello.directory), true));
     let all = std::iter::once((cx.name(), own, false)).chain(others).chain(witnesses);

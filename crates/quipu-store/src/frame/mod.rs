@@ -234,8 +234,12 @@ impl std::error::Error for FrameError {}
 pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
     let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
     let affects = |change: &Change<'_>| match change {
-        Change::Home { .. } | Change::Mode { .. } | Change::Result { .. } | Change::Event { .. } => false,
-        Change::Series { .. } | Change::Chain(_) => false,
+        Change::Home { .. }
+        | Change::Mode { .. }
+        | Change::Result { .. }
+        | Change::Event { .. }
+        | Change::Series { .. }
+        | Change::Chain(_) => false,
         Change::Flush => true,
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),

@@ -6,7 +6,7 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 use smallvec::smallvec;
 
-use super::position::{Position, Step, mark_of};
+use super::position::{ListPosition, Step, mark_of};
 use super::{List, ListChange, Spans};
 use crate::database::key_at;
 use crate::format::LISTS;
@@ -66,7 +66,7 @@ fn take_element<T>(
 }
 
 /// Returns the first and last position in a range of indexes, unless it is empty.
-fn between(list: &List, range: Range<usize>) -> Option<(Position, Option<Position>)> {
+fn between(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
     let first = list.position(range.clone().next()?)?;
     Some((first, if range.len() > 1 { list.position(range.end - 1) } else { None }))
 }
@@ -157,7 +157,7 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         && let Some(right) = list.position(index)
     {
         let (author, number) = next_step(store);
-        put_element(store, key, Position::between(&left, &right, author, number), value);
+        put_element(store, key, ListPosition::between(&left, &right, author, number), value);
     } else {
         push_elements(store, key, !is_after, &[value]);
     }
@@ -184,7 +184,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 /// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
-fn joined(elements: Few<(usize, Position)>) -> Spans {
+fn joined(elements: Few<(usize, ListPosition)>) -> Spans {
     let mut ranges = Spans::new();
     let mut next = 0;
     for (index, position) in elements {
@@ -317,7 +317,7 @@ fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]])
     store.change(&part(key, ListChange::Push { is_head, time, values: as_bytes(values) }));
 }
 
-fn put_element(store: &mut Store, key: &[u8], at: Position, value: &[u8]) {
+fn put_element(store: &mut Store, key: &[u8], at: ListPosition, value: &[u8]) {
     store.change(&part(key, ListChange::Put { time: store.now(), values: vec![(at, Bytes::new(value))] }));
 }
 

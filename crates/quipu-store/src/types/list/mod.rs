@@ -17,7 +17,7 @@ use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate, put_texts};
 use crate::causal::{Author, History};
 use crate::collections::{Element, Sequence, Write};
-use position::{Position, Step, mark_of};
+use position::{ListPosition, Step, mark_of};
 
 /// Elements that are added together. They take memory for a moment.
 const BATCH: usize = 1024;
@@ -39,14 +39,14 @@ pub(crate) enum ListChange<'a> {
         /// The author's wall clock in milliseconds.
         time: u64,
         #[serde(borrow)]
-        values: Vec<(Position, &'a Bytes)>,
+        values: Vec<(ListPosition, &'a Bytes)>,
     },
     /// Removes what the author had seen from one position to another, or at one.
     Cut(#[serde(deserialize_with = "super::small_vec")] Spans),
 }
 
 /// Ranges of positions, each with its first one, and its last one if that is another.
-pub(crate) type Spans = Few<(Position, Option<Position>)>;
+pub(crate) type Spans = Few<(ListPosition, Option<ListPosition>)>;
 
 /// Reading.
 impl List {
@@ -56,7 +56,7 @@ impl List {
         value: &[u8],
         is_back: bool,
         max: usize,
-    ) -> impl Iterator<Item = (usize, Position)> {
+    ) -> impl Iterator<Item = (usize, ListPosition)> {
         let len = if is_back { self.len() } else { 0 };
         let (mut forwards, mut backwards) = (self.elements(0), self.back());
         (0..max)
@@ -72,7 +72,7 @@ impl List {
         self.elements(range.start).take(range.len()).map(Element::value)
     }
 
-    pub(crate) fn position(&self, index: usize) -> Option<Position> {
+    pub(crate) fn position(&self, index: usize) -> Option<ListPosition> {
         self.elements(index).next().map(|element| element.position())
     }
 

@@ -40,7 +40,7 @@ pub(crate) struct Step {
 
 /// A path of steps. Nearly all have one. A path comes before its extensions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) struct Position {
+pub(crate) struct ListPosition {
     pub(crate) first: Step,
     pub(crate) more: Vec<Step>,
 }
@@ -68,15 +68,15 @@ impl Step {
 }
 
 impl SimplePosition for Step {
-    type Position = Position;
+    type Position = ListPosition;
     type Last = Option<(Incarnation, Self)>;
 
-    fn of(position: &Position, write: &Write<'_>) -> Option<Self> {
+    fn of(position: &ListPosition, write: &Write<'_>) -> Option<Self> {
         (write.time == 0 && position.more.is_empty()).then_some(position.first)
     }
 
     #[inline]
-    fn compare(&self, position: &Position) -> Ordering {
+    fn compare(&self, position: &ListPosition) -> Ordering {
         let by_length = if position.more.is_empty() { Ordering::Equal } else { Ordering::Less };
         self.cmp(&position.first).then(by_length)
     }
@@ -149,7 +149,7 @@ fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (In
     (incarnation, last.author) == (new_incarnation, new.author) && (is_next || new.index == 0)
 }
 
-impl Position {
+impl ListPosition {
     /// Returns a position between two neighbours: beside the left one if there is room, or else extending it.
     pub(crate) fn between(left: &Self, right: &Self, author: u32, number: i64) -> Self {
         let mut path = left.path();
@@ -177,7 +177,7 @@ impl Position {
     }
 }
 
-impl From<Step> for Position {
+impl From<Step> for ListPosition {
     fn from(first: Step) -> Self {
         Self { first, more: Vec::new() }
     }
@@ -207,7 +207,7 @@ mod tests {
     fn there_is_a_place_between_any_two_neighbours() {
         for seed in 0..20 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let step = |time, number| Position::from(Step { time, author: 1, number, index: 0 });
+            let step = |time, number| ListPosition::from(Step { time, author: 1, number, index: 0 });
             let mut all = vec![step(5, 1), step(5, 2), step(7, 3)];
             let mut at = 1;
             for number in 4..2_000 {
@@ -218,7 +218,7 @@ mod tests {
                     2 => (at + usize::from(number % 2 == 0)).min(all.len() - 1),
                     _ => rng.usize(1..all.len()),
                 };
-                let new = Position::between(&all[at - 1], &all[at], rng.u32(0..3), number);
+                let new = ListPosition::between(&all[at - 1], &all[at], rng.u32(0..3), number);
                 assert!(all[at - 1] < new && new < all[at], "{all:?} {new:?}");
                 all.insert(at, new);
             }
