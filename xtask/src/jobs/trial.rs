@@ -87,8 +87,13 @@ impl<'a> Trial<'a> {
         self.start_workers(if has_worker_at_home { &[1, 2, 0] } else { &[1, 2] })?;
         self.add(&[1, 2])?;
         self.add(&[0, 0])?;
+        let first = self.added;
         let adding = self.begin_to_add(&[1, 2])?;
-        self.wait(0.3)?;
+        // A producer takes seconds to start. Until then the queue can be empty, and the kill would hit an idle home.
+        self.wait_until(|done| done.keys().any(|job| *job >= first))?;
+        if self.done().len() + JOBS_AFTER_OUTAGE > self.added {
+            return Err("too few jobs are left to kill the home under load".into());
+        }
         let home = &mut self.cluster.sites[0];
         home.expect_to_lead()?;
         home.kill();
@@ -163,17 +168,23 @@ impl<'a> Trial<'a> {
 
     /// Waits until a share of all jobs has run, or no other one does.
     fn wait(&mut self, share: f64) -> Result<(), String> {
+        let enough = share * self.added as f64;
+        self.wait_until(|done| done.len() as f64 >= enough)
+    }
+
+    /// Waits until the finished jobs meet a condition, or no other one runs.
+    fn wait_until(&mut self, is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool) -> Result<(), String> {
         let (mut last, mut since) = (0, Instant::now());
         loop {
             if self.restarts_workers {
                 self.tend()?;
             }
-            let done = self.done().len();
-            if done as f64 >= share * self.added as f64 || since.elapsed() > PAUSE {
+            let done = self.done();
+            if is_enough(&done) || since.elapsed() > PAUSE {
                 return Ok(());
             }
-            if done > last {
-                (last, since) = (done, Instant::now());
+            if done.len() > last {
+                (last, since) = (done.len(), Instant::now());
             }
             thread::sleep(Duration::from_millis(50));
         }

@@ -26,6 +26,8 @@ if (role === "work") {
   if (Number(first) <= Number(count)) await until(async () => (await server.fetchSockets().catch(() => [])).length === 2);
   for (let number = Number(first); number < Number(first) + Number(count); number++) {
     server.to(`room${number % 2}`).emit("job", number);
+    // Events have no backlog, so only a steady flow meets a fault.
+    await sleep(50);
   }
   await sleep(1000);
   done();
