@@ -14,7 +14,7 @@ use crate::steps::build_release;
 
 pub(crate) const HELP: &str = "\
 Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the table of
-docs/server/failover.md. Needs Linux. Takes about 3 minutes on two idle cores, without the build.
+docs/server/failover.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
 
 Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]
 
@@ -76,8 +76,12 @@ const FAULTS: [(&str, &str, &str); 5] = [
     ("pause", "pause of 4 s", "3:pause:n0,7:resume:n0"),
 ];
 
-const COLUMNS: &str = "| fault | servers | outage: queue | outage: lock | jobs | lost | run twice | overlapping \
-                       holders | stale tokens |\n|---|---|---|---|---|---|---|---|---|\n";
+/// Each test of a row with its name and its options for `quipu test`.
+const WORKLOADS: [(&str, &str); 3] =
+    [("queue", "-w queue"), ("pops", "-w queue --delivery at-most-once"), ("lock", "-w lock")];
+
+const COLUMNS: &str = "| fault | servers | outage: queue | outage: lock | popped twice | jobs | lost | run twice | \
+                       overlapping holders | stale tokens |\n|---|---|---|---|---|---|---|---|---|---|\n";
 
 /// The command line.
 pub(crate) struct Options {
@@ -98,6 +102,12 @@ struct Case {
     /// The first two cells.
     heading: String,
     script: &'static str,
+}
+
+impl Case {
+    fn kills(&self) -> bool {
+        self.script.contains("kill")
+    }
 }
 
 impl Options {
@@ -148,19 +158,19 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
     let mut tests = Vec::new();
     for case in &options.cases {
         for round in 0..options.rounds {
-            tests.extend(["queue", "lock"].map(|workload| (case, workload, round)));
+            tests.extend(WORKLOADS.map(|workload| (case, workload, round)));
         }
     }
     let results = in_parallel(&tests, options.parallel, |(case, workload, round)| {
-        let out = directory.join(format!("{}-{workload}-{round}", case.name));
-        test(&options, case, workload, &out)
+        let out = directory.join(format!("{}-{}-{round}", case.name, workload.0));
+        test(&options, case, *workload, &out)
     });
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     let (mut table, mut broken) = (COLUMNS.to_owned(), String::new());
-    for (case, results) in options.cases.iter().zip(results.chunks(2 * options.rounds)) {
+    for (case, results) in options.cases.iter().zip(results.chunks(WORKLOADS.len() * options.rounds)) {
         let _ = writeln!(table, "| {} | {} |", case.heading, cells(results)?.join(" | "));
         for result in results {
-            if let Some(promise) = result.broken_promise(case.system)? {
+            if let Some(promise) = result.broken_promise(case)? {
                 let _ = writeln!(broken, "{promise}: see {}", result.directory.display());
             }
         }
@@ -169,20 +179,27 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
 }
 
 /// Runs `quipu test` once.
-fn test(options: &Options, case: &Case, workload: &'static str, out: &Path) -> Result<Results, String> {
+fn test(
+    options: &Options,
+    case: &Case,
+    (workload, flags): (&'static str, &str),
+    out: &Path,
+) -> Result<Results, String> {
     let start = match case.system {
-        System::Fixed => "exec quipu serve",
-        System::Elected => "exec quipu serve --failover",
-        System::Strong => "exec quipu serve --failover --consistency strong",
+        System::Fixed => "exec \"$QUIPU\" serve",
+        System::Elected => "exec \"$QUIPU\" serve --failover",
+        System::Strong => "exec \"$QUIPU\" serve --failover --consistency strong",
         System::Sentinel => "exec examples/servers/sentinel.sh \"$VALKEY\"",
     };
     // Sentinels need about ten seconds to demote a master that has returned.
-    let has_two_masters = case.system == System::Sentinel && !case.script.contains("kill");
+    let has_two_masters = case.system == System::Sentinel && !case.kills();
     let quiet_time = if has_two_masters { "12" } else { "2" };
     let program = options.program.clone().unwrap_or_else(|| options.root.join("target/release/quipu"));
-    let mut command = Command::new(program);
+    let mut command = Command::new(&program);
+    command.env("QUIPU", program);
     command.current_dir(&options.root).envs(options.valkey.iter().map(|valkey| ("VALKEY", valkey)));
-    command.args(["test", "-w", workload, "--start", start, "--faults", case.script]).args(LOAD.split(' '));
+    command.args(["test", "--start", start, "--faults", case.script]);
+    command.args(flags.split(' ')).args(LOAD.split(' '));
     command.args(["--quiet-time", quiet_time, "--latency", &(options.round_trip_ms / 2).to_string()]);
     run_quietly(command.arg("--out").arg(out), &[0, 1, 2])?;
     eprintln!("done: {}, {workload}", case.name);
@@ -201,6 +218,7 @@ fn cells(results: &[Results]) -> Result<Vec<String>, String> {
     Ok(vec![
         cell("queue", &Results::outage)?,
         cell("lock", &Results::outage)?,
+        count("pops", "repeated-count")?,
         count("queue", "acknowledged-count")?,
         cell("queue", &Results::lost)?,
         count("queue", "repeated-count")?,
@@ -230,12 +248,13 @@ struct Results {
 
 impl Results {
     /// Describes the first promise of an elected home that the test has seen broken.
-    fn broken_promise(&self, system: System) -> Result<Option<&'static str>, String> {
-        if !matches!(system, System::Elected | System::Strong) {
+    fn broken_promise(&self, case: &Case) -> Result<Option<&'static str>, String> {
+        if !matches!(case.system, System::Elected | System::Strong) {
             return Ok(None);
         }
         // In the default mode, a push and an acknowledgement are plain writes, which a killed site can lose.
-        let may_lose = system == System::Elected && self.workload == "queue";
+        // The test `pops` still shows that no job is handed out twice.
+        let may_lose = case.system == System::Elected && self.workload == "queue" && case.kills();
         Ok(if self.outage()?.0 > OUTAGE_MAX {
             Some("the outage was longer than 3 s")
         } else if self.count("error-count")?.0 > 0 {
@@ -299,7 +318,8 @@ mod tests {
                 "workload": {{"valid?": {is_valid}}}}}"#
             );
             let results = Results { workload: "lock", directory: PathBuf::new(), json };
-            results.broken_promise(System::Elected).unwrap().is_some()
+            let options = Options::parse(Path::new(""), &["elected", "kill"]).unwrap();
+            results.broken_promise(&options.cases[0]).unwrap().is_some()
         };
         assert!(!broken(3000, true, 0, true));
         assert!(broken(3001, true, 0, true) && broken(1, false, 0, true));

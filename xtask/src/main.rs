@@ -102,7 +102,7 @@ Chores:
   clients --failover
                   Race the packages at two of three sites with an elected home
   jobs --failover Run these queues at three sites with an elected home, which is killed and never restarted
-  failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (3 minutes); `failover --help`
+  failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (4 minutes); `failover --help`
                   lists the faults and options
   sentinel [NAME]...
                   Connect the Sentinel clients of such packages to three sites, kill the home, and check that they go on
