@@ -55,7 +55,7 @@ impl Wal for TestWal {
 
 /// The world of one site.
 pub(crate) struct Host {
-    pub(crate) site: Site,
+    pub(crate) site: Box<Site>,
     pub(crate) wal: TestWal,
     pub(crate) now: Now,
     /// The effects of direct calls of the site's parts.
@@ -72,7 +72,7 @@ impl Host {
 
     pub(crate) fn open(store: Store, settings: Settings, seed: u64) -> Self {
         let site = Site::open(store.into(), Settings { chunk: 100, ..settings }, seed);
-        Self { site, wal: TestWal::default(), now: Now::default(), out: Vec::new() }
+        Self { site: Box::new(site), wal: TestWal::default(), now: Now::default(), out: Vec::new() }
     }
 
     /// Sets all clocks.
@@ -88,7 +88,7 @@ impl Host {
 
     /// Returns the context of a step, and the parts that a test may call with it.
     pub(crate) fn parts(&mut self) -> (Cx<'_>, &mut crate::home::Homes, &crate::replication::Peers) {
-        let Site { store, replica, homes, peers, .. } = &mut self.site;
+        let Site { store, replica, homes, peers, .. } = &mut *self.site;
         (
             Cx { store, source: None, replica, wal: &mut self.wal, now: self.now, out: &mut self.out },
             homes,

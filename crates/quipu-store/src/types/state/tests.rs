@@ -173,18 +173,18 @@ fn a_reader_gets_the_deltas_after_its_cursor_or_learns_that_it_cannot() {
     let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
     let mut cursor = Vec::new();
     let mut follow = |store: &mut Store| {
-        let Reply::Array(mut parts) = state(store, "CHANGES", &[&cursor]) else { panic!("no key") };
-        cursor = bytes(parts.remove(0));
-        parts.remove(0)
+        let Reply::Array(mut items) = state(store, "CHANGES", &[&cursor]) else { panic!("no key") };
+        cursor = bytes(items.remove(0));
+        items.remove(0)
     };
     state(&mut paris, "JOIN", &[&ada.append("a")]);
-    let mut follower = ada.text.clone();
+    let mut reader = ada.text.clone();
     assert_eq!([follow(&mut paris), follow(&mut paris)], [Reply::Null, bulk("")]);
     for count in [1, 5] {
         (0..count).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("bc")]));
         state(&mut paris, "JOIN", &[&ada.delete(0, 1)]);
-        follower.join(&wire::decode(&bytes(follow(&mut paris))).unwrap());
-        assert_eq!(follower, ada.text);
+        reader.join(&wire::decode(&bytes(follow(&mut paris))).unwrap());
+        assert_eq!(reader, ada.text);
     }
     (0..100).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("d")]));
     assert_eq!(follow(&mut paris), Reply::Null, "too many deltas");
