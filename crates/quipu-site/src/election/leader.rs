@@ -200,13 +200,16 @@ impl Leader {
     fn leave(&mut self, mut voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);
+        // The draft's clock stands still while it is ahead. Voters would take such a time for that of a running
+        // clock, and the next leader would end locks early.
+        let time = self.draft.now().min(host.cx.now.wall.saturating_sub(self.draft.lag()));
         let proposed = raft.position().index;
         let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();
         while let Some(frame) = frames.next() {
             let entry = RaftEntry {
                 position: Position { term: self.term, index: frame.last },
                 previous: raft.position(),
-                time: self.draft.now(),
+                time,
                 voters: voters.take_if(|_| frames.peek().is_none()),
                 frame: frame.bytes.clone(),
             };
