@@ -384,7 +384,8 @@ impl Site {
     /// step, and before each batch of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
-        if !self.replica.clock().is_started() {
+        // No site sends clock readings to a witness, so its time would stay unverified, and stand still.
+        if !self.replica.clock().is_started() && !self.replica.is_witness() {
             self.replica.start_clock(&self.store, now);
         }
         let now = self.read_clock(now);
