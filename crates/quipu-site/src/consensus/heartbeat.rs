@@ -131,6 +131,7 @@ impl Raft {
 
     fn follow(&mut self, leader: NodeName, host: &mut dyn RaftHost) {
         self.following = Some(leader);
+        self.least_lag = 0;
         self.elections.note_leader(self.log.term(), self.uptime.now());
         self.reset_election_timer(self.options.timeout, host);
     }

@@ -56,6 +56,13 @@ impl Raft {
         }
     }
 
+    /// Resigns, and stands at once for a term whose clock has at least this lag. A term's lag must never grow.
+    pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
+        self.resign(host);
+        self.campaign(host);
+        self.least_lag = lag;
+    }
+
     /// Begins to transfer the leadership to a voter, or to the most up-to-date one. Returns the successor, or
     /// `None` if it cannot lead now. If it has not taken over after two timeouts, this site continues.
     pub(crate) fn transfer(&mut self, to: Option<NodeName>, host: &mut dyn RaftHost) -> Option<NodeName> {
@@ -127,7 +134,9 @@ impl Raft {
             transfer: None,
         });
         // The chain's clock continues from that of the last entry's leader.
-        self.set_lag(self.log.clock().lag_after(self.log.last().term));
+        let inherited = self.log.clock().lag_after(self.log.last().term);
+        let least = std::mem::take(&mut self.least_lag);
+        self.set_lag(inherited.max(least));
         self.send_heartbeats(host);
     }
 

@@ -75,6 +75,8 @@ pub(crate) struct Raft {
     /// The other site that leads the current term, while it is heard.
     following: Option<NodeName>,
     leadership: Option<Leadership>,
+    /// The least lag of the chain's clock if this site wins the election that it has begun to raise it.
+    least_lag: u64,
     held: HeldEntries,
     acknowledgements: Acknowledgements,
 }
@@ -114,6 +116,7 @@ impl Raft {
             elections: Elections::default(),
             following: None,
             leadership: None,
+            least_lag: 0,
             held: HeldEntries::default(),
             acknowledgements: Acknowledgements::default(),
         };

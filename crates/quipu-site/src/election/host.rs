@@ -6,6 +6,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Frame, Rope};
 
 use crate::consensus::{RaftEntry, RaftHost};
+use crate::home::readiness::Handover;
 use crate::protocol::{Message, Now, RaftMessage};
 use crate::replica::Cx;
 
@@ -18,6 +19,8 @@ pub(super) struct HostState {
     pub(super) woken: BTreeSet<NodeName>,
     /// True while the WAL cannot be written, or its fsync hangs.
     pub(super) is_unwritable: bool,
+    /// The move of a home for whose clock this site has last renewed its term.
+    pub(super) handover: Option<Handover>,
     /// The sites that were linked, and those that were busy but alive, since Raft last ran.
     pub(super) linked: BTreeSet<NodeName>,
     pub(super) alive: BTreeSet<NodeName>,

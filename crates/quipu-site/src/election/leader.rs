@@ -7,6 +7,7 @@ use super::host::Host;
 use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
+use crate::home::readiness::Handover;
 use crate::protocol::{Effect, Envelope, Message, Reason};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
@@ -118,8 +119,13 @@ impl Leader {
     pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
         let mut effects = Vec::new();
         self.enter(host.cx);
+        if let Some(handover) = self.confirm_moves(peers, host) {
+            self.leave(None, raft, host);
+            raft.renew_term(handover.lag, host);
+            host.state.handover = Some(handover);
+            return;
+        }
         let Cx { store, replica, wal, now, .. } = host.cx;
-        self.homes.readiness.confirm_moves(&mut self.draft, Some(store), peers, *now);
         let source = Some(&mut **store);
         let cx = &mut Cx { store: &mut self.draft, source, replica, wal: *wal, now: *now, out: &mut effects };
         self.homes.serve(peers, cx);
@@ -156,8 +162,11 @@ impl Leader {
         if !raft.accepts_proposals() {
             return;
         }
-        self.homes.readiness.reduce_lag(&mut self.draft, now);
         self.serve(raft, peers, host);
+        if !raft.is_leader() {
+            return;
+        }
+        self.homes.readiness.reduce_lag(&mut self.draft, now);
         raft.set_lag(self.draft.lag());
         self.enter(host.cx);
         draft::trim(&mut self.draft, host.cx.store, now.steady);
@@ -171,6 +180,23 @@ impl Leader {
         {
             self.propose_empty(None, raft, host);
         }
+    }
+
+    /// Takes the homes that fixed ones have handed over. Returns a move that needs a slower clock instead.
+    ///
+    /// Voters remember the smallest lag of a term. If it grew within one, the next leader would end locks early.
+    fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Option<Handover> {
+        while let Some(handover) = Handover::next(&self.draft, Some(host.cx.store), peers, host.cx.now) {
+            // The first measurement is the most exact one, and the present term has its lag.
+            let first = host.state.handover.take().filter(|first| first.is_same_move(&handover));
+            let handover = first.unwrap_or(handover);
+            if handover.lag > self.draft.lag() {
+                return Some(handover);
+            }
+            self.homes.readiness.confirm_move(&mut self.draft, &handover);
+        }
+        self.homes.readiness.check_clock(&self.draft, host.cx.now);
+        None
     }
 
     /// Makes this site a fixed home if too few sites are left. Two voters would fail twice as often as one.

@@ -74,6 +74,34 @@ pub(crate) struct Sources<'a> {
     pub(crate) is_shared_log_open: bool,
 }
 
+/// A move of a home that its new site has yet to confirm.
+pub(crate) struct Handover {
+    prefix: Vec<u8>,
+    /// The previous home's clock at the move.
+    time: u64,
+    /// The most by which that clock is behind this site's, in milliseconds.
+    pub(crate) lag: u64,
+}
+
+impl Handover {
+    /// Returns the next move to a store. `host` is the site's own store if `store` is a draft.
+    pub(crate) fn next(store: &Store, host: Option<&Store>, peers: &Peers, now: Now) -> Option<Self> {
+        let (prefix, time) = store.handed_over()?;
+        // The time since a hand-over from before this start says nothing about the clocks.
+        let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
+        let lag = match host.filter(|host| store.homes.has_come_from(&prefix, host.id().node)) {
+            Some(host) => host.lag(),
+            None if is_recent => now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW),
+            None => 0,
+        };
+        Some(Self { prefix, time, lag })
+    }
+
+    pub(crate) fn is_same_move(&self, other: &Self) -> bool {
+        self.time == other.time && self.prefix == other.prefix
+    }
+}
+
 impl Readiness {
     /// Returns the readiness of a site that has read its directory. `is_new` is true if that was empty.
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
@@ -165,23 +193,21 @@ impl Readiness {
         if self.has_lost_changes(store) {
             return;
         }
-        self.confirm_moves(store, None, peers, now);
+        while let Some(handover) = Handover::next(store, None, peers, now) {
+            self.confirm_move(store, &handover);
+        }
+        self.check_clock(store, now);
     }
 
-    /// Does the work of [`Self::take_over`]. `host` is the site's own store if `store` is a draft.
-    pub(crate) fn confirm_moves(&mut self, store: &mut Store, host: Option<&Store>, peers: &Peers, now: Now) {
-        while let Some((prefix, time)) = store.handed_over() {
-            // The time since a hand-over from before this start says nothing about the clocks.
-            let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
-            let lag = match host.filter(|host| store.homes.has_come_from(&prefix, host.id().node)) {
-                Some(host) => host.lag(),
-                None if is_recent => now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW),
-                None => 0,
-            };
-            store.set_lag(lag.max(store.lag()));
-            self.follows = true;
-            store.set_home(&prefix, store.id().node.as_str(), false);
-        }
+    /// Takes a home that another site has handed over, and follows that site's clock.
+    pub(crate) fn confirm_move(&mut self, store: &mut Store, handover: &Handover) {
+        store.set_lag(handover.lag.max(store.lag()));
+        self.follows = true;
+        store.set_home(&handover.prefix, store.id().node.as_str(), false);
+    }
+
+    /// Lets the site decide again once its clock, which has stood still after a move, runs.
+    pub(crate) const fn check_clock(&mut self, store: &Store, now: Now) {
         self.follows = self.follows && store.now() > now.wall.saturating_sub(store.lag());
     }
 
