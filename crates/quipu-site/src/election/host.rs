@@ -19,7 +19,7 @@ pub(super) struct HostState {
     pub(super) woken: BTreeSet<NodeName>,
     /// True while the WAL cannot be written, or its fsync hangs.
     pub(super) is_unwritable: bool,
-    /// The move of a home for whose clock this site has last renewed its term.
+    /// The move of a fixed home that the leader cannot confirm yet, with its first measurement of the clock.
     pub(super) handover: Option<Handover>,
     /// The sites that were linked, and those that were busy but alive, since Raft last ran.
     pub(super) linked: BTreeSet<NodeName>,

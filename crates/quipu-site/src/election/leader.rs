@@ -8,7 +8,7 @@ use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
 use crate::home::readiness::Handover;
-use crate::protocol::{Effect, Envelope, Message, Reason};
+use crate::protocol::{Effect, Envelope, Message, Now, Reason};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -119,9 +119,12 @@ impl Leader {
     pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
         let mut effects = Vec::new();
         self.enter(host.cx);
-        if let Some(handover) = self.confirm_moves(peers, host) {
+        if let Err(handover) = self.confirm_moves(peers, host) {
             self.leave(None, raft, host);
-            raft.renew_term(handover.lag, host);
+            // Voters remember the smallest lag of a term. If it grew within one, locks would end early.
+            if handover.lag > self.draft.lag() {
+                raft.renew_term(handover.lag, host);
+            }
             host.state.handover = Some(handover);
             return;
         }
@@ -163,7 +166,7 @@ impl Leader {
             return;
         }
         self.serve(raft, peers, host);
-        if !raft.is_leader() {
+        if host.state.handover.is_some() || !raft.is_leader() {
             return;
         }
         self.homes.readiness.reduce_lag(&mut self.draft, now);
@@ -182,21 +185,23 @@ impl Leader {
         }
     }
 
-    /// Takes the homes that fixed ones have handed over. Returns a move that needs a slower clock instead.
+    /// Takes the homes that fixed ones have handed over. Fails with a move whose clock is behind the draft's.
     ///
-    /// Voters remember the smallest lag of a term. If it grew within one, the next leader would end locks early.
-    fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Option<Handover> {
-        while let Some(handover) = Handover::next(&self.draft, Some(host.cx.store), peers, host.cx.now) {
-            // The first measurement is the most exact one, and the present term has its lag.
-            let first = host.state.handover.take().filter(|first| first.is_same_move(&handover));
-            let handover = first.unwrap_or(handover);
-            if handover.lag > self.draft.lag() {
-                return Some(handover);
+    /// Nothing is decided until that clock has caught up, or locks would end early. The move stays unconfirmed
+    /// meanwhile, so that a successor waits too.
+    fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Result<(), Handover> {
+        let (name, now) = (host.cx.name(), host.cx.now);
+        let mut earlier = host.state.handover.take();
+        while let Some(handover) = Handover::next(&self.draft, Some(name), peers, now) {
+            // The first measurement is the most exact one.
+            let handover = earlier.take_if(|earlier| earlier.is_same_move(&handover)).unwrap_or(handover);
+            if handover.lag > self.draft.lag() || self.draft.now() > self.running_time(now) {
+                return Err(handover);
             }
-            self.homes.readiness.confirm_move(&mut self.draft, &handover);
+            handover.confirm(&mut self.draft);
+            self.advance_clock(now);
         }
-        self.homes.readiness.check_clock(&self.draft, host.cx.now);
-        None
+        Ok(())
     }
 
     /// Makes this site a fixed home if too few sites are left. Two voters would fail twice as often as one.
@@ -219,7 +224,18 @@ impl Leader {
     /// Brings the draft up to date.
     fn enter(&mut self, cx: &mut Cx<'_>) {
         draft::enter(&mut self.draft, cx.store);
-        self.draft.set_time(cx.now.wall);
+        self.advance_clock(cx.now);
+    }
+
+    /// Sets the draft's time. It stands still while a move is unconfirmed, whose clock may be slower.
+    fn advance_clock(&mut self, now: Now) {
+        let limit = self.draft.handed_over().map_or(u64::MAX, |_| self.draft.now() + self.draft.lag());
+        self.draft.set_time(now.wall.min(limit));
+    }
+
+    /// Returns the time that the draft has unless its clock stands still.
+    const fn running_time(&self, now: Now) -> u64 {
+        now.wall.saturating_sub(self.draft.lag())
     }
 
     /// Proposes the new frames of the draft. The last one has new `voters`, if there are any.
@@ -228,7 +244,7 @@ impl Leader {
         draft::leave(&mut self.draft, host.cx.store);
         // The draft's clock stands still while it is ahead. Voters would take such a time for that of a running
         // clock, and the next leader would end locks early.
-        let time = self.draft.now().min(host.cx.now.wall.saturating_sub(self.draft.lag()));
+        let time = self.draft.now().min(self.running_time(host.cx.now));
         let proposed = raft.position().index;
         let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();
         while let Some(frame) = frames.next() {

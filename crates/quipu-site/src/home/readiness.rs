@@ -84,13 +84,13 @@ pub(crate) struct Handover {
 }
 
 impl Handover {
-    /// Returns the next move to a store. `host` is the site's own store if `store` is a draft.
-    pub(crate) fn next(store: &Store, host: Option<&Store>, peers: &Peers, now: Now) -> Option<Self> {
+    /// Returns the next move to a store. `leader` is this site's name if the store is a draft.
+    pub(crate) fn next(store: &Store, leader: Option<NodeName>, peers: &Peers, now: Now) -> Option<Self> {
         let (prefix, time) = store.handed_over()?;
         // The time since a hand-over from before this start says nothing about the clocks.
         let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
-        let lag = match host.filter(|host| store.homes.has_come_from(&prefix, host.id().node)) {
-            Some(host) => host.lag(),
+        let lag = match leader.and_then(|leader| store.homes.lag_at_move_from(&prefix, leader)) {
+            Some(lag) => lag,
             None if is_recent => now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW),
             None => 0,
         };
@@ -99,6 +99,10 @@ impl Handover {
 
     pub(crate) fn is_same_move(&self, other: &Self) -> bool {
         self.time == other.time && self.prefix == other.prefix
+    }
+
+    pub(crate) fn confirm(&self, store: &mut Store) {
+        store.set_home(&self.prefix, store.id().node.as_str(), false);
     }
 }
 
@@ -194,20 +198,10 @@ impl Readiness {
             return;
         }
         while let Some(handover) = Handover::next(store, None, peers, now) {
-            self.confirm_move(store, &handover);
+            store.set_lag(handover.lag.max(store.lag()));
+            self.follows = true;
+            handover.confirm(store);
         }
-        self.check_clock(store, now);
-    }
-
-    /// Takes a home that another site has handed over, and follows that site's clock.
-    pub(crate) fn confirm_move(&mut self, store: &mut Store, handover: &Handover) {
-        store.set_lag(handover.lag.max(store.lag()));
-        self.follows = true;
-        store.set_home(&handover.prefix, store.id().node.as_str(), false);
-    }
-
-    /// Lets the site decide again once its clock, which has stood still after a move, runs.
-    pub(crate) const fn check_clock(&mut self, store: &Store, now: Now) {
         self.follows = self.follows && store.now() > now.wall.saturating_sub(store.lag());
     }
 

@@ -89,9 +89,9 @@ impl HomeMap {
         self.has_own
     }
 
-    /// Returns true if a site has made the latest move of a prefix, as its previous home.
-    pub fn has_come_from(&self, prefix: &[u8], site: NodeName) -> bool {
-        self.by_prefix.get(prefix).is_some_and(|home| home.from == site.as_str())
+    /// Returns the lag that a site's clock had at the latest move of a prefix, if it was the previous home.
+    pub fn lag_at_move_from(&self, prefix: &[u8], site: NodeName) -> Option<u64> {
+        self.by_prefix.get(prefix).filter(|home| home.from == site.as_str()).map(|home| home.lag)
     }
 
     /// Returns the chain of the elected home, if some keys have that home.
