@@ -3,12 +3,14 @@
 use quipu_store::{Replies, Reply, play};
 
 use crate::testing::{Host, store, task};
-use crate::{Effect, Input, Outcome, Role, Settings, Task};
+use crate::{Effect, Input, Now, Outcome, Role, Settings, Task};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
     hosts: Vec<Host>,
     now: u64,
+    /// The time by which each site's clock is ahead of `now`, in milliseconds.
+    skews: [u64; 4],
     isolated: Vec<usize>,
     /// Pairs of sites that lose each other's messages.
     cut: Vec<[usize; 2]>,
@@ -29,8 +31,8 @@ impl Cluster {
             )
         };
         let hosts = roles.iter().enumerate().map(open).collect();
-        let mut cluster =
-            Self { hosts, now: 1_000_000, isolated: Vec::new(), cut: Vec::new(), effects: Vec::new() };
+        let (isolated, cut, effects) = Default::default();
+        let mut cluster = Self { hosts, now: 1_000_000, skews: [0; 4], isolated, cut, effects };
         for to in 1..roles.len() {
             for from in 0..to {
                 let [one, other] = cluster.hosts.get_disjoint_mut([from, to]).unwrap();
@@ -46,11 +48,19 @@ impl Cluster {
         Self::new(&[Role::Voter; 3])
     }
 
+    /// Founds a cluster of three in which tokyo's clock is two seconds behind the others.
+    fn with_slow_tokyo() -> Self {
+        let mut cluster = Self::of_three();
+        cluster.skews = [2000, 0, 2000, 0];
+        cluster.run(500);
+        cluster
+    }
+
     fn run(&mut self, millis: u64) {
         for _ in 0..millis / 100 {
             self.now += 100;
             for at in 0..self.hosts.len() {
-                self.hosts[at].at(self.now);
+                self.hosts[at].at(self.now + self.skews[at]);
                 self.step(at, Input::Tick);
             }
             for _ in 0..3 {
@@ -109,6 +119,14 @@ impl Cluster {
         let request = self.ask(at, task(line));
         self.run(200);
         self.reply(request)
+    }
+
+    /// Takes a lock for a second, and checks that it is still held after a hand-over to oslo.
+    fn assert_lock_survives_hand_over(&mut self) {
+        assert_eq!(self.decide(0, "SET lock paris NX PX 1000"), Some(Reply::Status("OK".into())));
+        self.decide(0, "QUIPU.HOME * AUTO oslo");
+        assert_eq!(self.decide(2, "SET lock oslo NX PX 1000"), Some(Reply::Null));
+        assert_eq!(self.leaders(), [2]);
     }
 }
 
@@ -250,4 +268,69 @@ fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
     let before = frames(&cluster);
     cluster.run(15_000);
     assert_eq!((frames(&cluster), cluster.hosts[0].store.keys.expiring()), (before, 0));
+}
+
+#[test]
+fn a_lock_outlasts_a_leader_whose_clock_stood_still() {
+    let mut cluster = Cluster::with_slow_tokyo();
+    cluster.decide(0, "QUIPU.HOME * AUTO tokyo");
+    cluster.run(1200);
+    assert_eq!(cluster.leaders(), [1]);
+    cluster.assert_lock_survives_hand_over();
+}
+
+#[test]
+fn a_lock_outlasts_a_leader_that_took_over_the_slow_clock_of_a_fixed_home() {
+    let mut cluster = Cluster::with_slow_tokyo();
+    for line in ["QUIPU.HOME lock tokyo", "QUIPU.HOME lock AUTO"] {
+        let at = usize::from(line.ends_with("AUTO"));
+        assert_eq!(cluster.decide(at, line), Some(Reply::Status("OK".into())));
+        cluster.run(3000);
+    }
+    assert_eq!(cluster.leaders(), [0]);
+    cluster.assert_lock_survives_hand_over();
+}
+
+#[test]
+fn a_lock_of_a_slow_fixed_home_outlasts_a_failover_right_after_its_move() {
+    let mut cluster = Cluster::with_slow_tokyo();
+    cluster.decide(0, "QUIPU.HOME lock tokyo");
+    cluster.run(3000);
+    cluster.decide(0, "SETNX other 1");
+    for line in ["SET lock tokyo NX PX 1900", "QUIPU.HOME lock AUTO"] {
+        assert_eq!(cluster.hosts[1].call(line), Reply::Status("OK".into()));
+    }
+    cluster.run(200);
+    cluster.isolated.push(0);
+    (1..3).for_each(|at| cluster.step(at, Input::Unlinked("paris".into())));
+    let request = cluster.ask(2, task("SET lock oslo NX"));
+    cluster.run(1600);
+    assert_eq!((cluster.leaders().len(), cluster.reply(request)), (1, None));
+    cluster.run(2000);
+    assert_eq!(cluster.reply(request), Some(Reply::Status("OK".into())));
+}
+
+#[test]
+fn the_first_leader_continues_its_clock_as_a_fixed_home_also_after_a_restart() {
+    let mut cluster = Cluster::with_slow_tokyo();
+    cluster.decide(0, "QUIPU.HOME * tokyo");
+    cluster.hosts[1].call("QUIPU.HOME * oslo");
+    cluster.run(3000);
+    for line in ["SET lock oslo NX PX 1500", "QUIPU.HOME * AUTO"] {
+        assert_eq!(cluster.hosts[2].call(line), Reply::Status("OK".into()));
+    }
+    // A start restores the lag only at a home.
+    assert!(!cluster.hosts[2].store.restore_lag());
+    cluster.run(500);
+    assert_eq!(cluster.decide(0, "SET lock paris NX"), Some(Reply::Null));
+}
+
+#[test]
+fn the_time_of_a_witness_runs_without_clock_readings() {
+    let mut witness =
+        Host::open(store("oslo", 1), Settings { role: Role::Witness, ..Settings::new("oslo") }, 1);
+    for millis in [1_000_000, 1_000_500] {
+        witness.set_time(Now { wall: millis, steady: millis });
+        assert_eq!((witness.store.now(), witness.is_clock_unverified()), (millis, false));
+    }
 }
