@@ -1,30 +1,42 @@
 //! A site's data directory on the simulated disk, written and opened by the code of the server.
 
+use std::io;
+
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    Files, HEAD, Keeper, OpenError, Tail, WalWriter, append_record, file_name, identify, is_behind,
-    mark_behind, open, record, records,
+    Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name, identify,
+    is_behind, mark_behind, open, record, records,
 };
 use quipu_site::{Entry, Opened, SnapshotStep, Wal};
 use quipu_store::{Frame, Rope};
 
-use crate::simulated::Disk;
+use crate::simulated::{Disk, Open};
 
-/// A data directory, and its WAL as the machine sees it.
-pub(crate) struct Directory {
+/// A data directory, and its WAL as the machine sees it. The WAL's segments have about `SEGMENT` bytes.
+pub(crate) struct Directory<const SEGMENT: u64 = { Disk::SEGMENT_SIZE }> {
     disk: Disk,
-    pub(crate) wal: DirectoryWal,
+    pub(crate) wal: DirectoryWal<SEGMENT>,
     keeper: Keeper<Disk>,
     last_snapshot: u64,
+    /// True if the WAL ended with an incomplete write when it was opened.
+    is_torn: bool,
     /// The latest incarnation, for a world that uses it again.
     incarnation: Option<ReplicaId>,
 }
 
 /// A WAL whose frames are also kept in memory.
-pub(crate) struct DirectoryWal {
-    writer: WalWriter<Disk>,
+pub(crate) struct DirectoryWal<const SEGMENT: u64> {
+    writer: WalWriter<Segmented<SEGMENT>>,
     pub(crate) frames: Vec<Kept>,
+    /// The sync that is running. It covers nothing that was appended after its beginning.
+    running_sync: Option<PendingSync<Open>>,
+    /// True if clients expect their writes on disk, as with `--fsync always`.
+    pub(crate) syncs_always: bool,
 }
+
+/// A disk with another size of segments. Each new segment syncs the WAL, so small ones hide a missing sync.
+#[derive(Clone)]
+struct Segmented<const SEGMENT: u64>(Disk);
 
 /// A frame, its position and the one after it, and the time at which it was added.
 pub(crate) struct Kept {
@@ -34,16 +46,18 @@ pub(crate) struct Kept {
     since: u64,
 }
 
-impl Default for Directory {
+impl<const SEGMENT: u64> Default for Directory<SEGMENT> {
     fn default() -> Self {
         Self::new(Disk::new(0))
     }
 }
 
-impl Directory {
+impl<const SEGMENT: u64> Directory<SEGMENT> {
     fn new(disk: Disk) -> Self {
-        let wal = DirectoryWal { writer: WalWriter::new(disk.clone(), Tail::default()), frames: Vec::new() };
-        Self { keeper: Keeper::new(disk.clone(), None), disk, wal, last_snapshot: 0, incarnation: None }
+        let writer = WalWriter::new(Segmented(disk.clone()), Tail::default());
+        let wal = DirectoryWal { writer, frames: Vec::new(), running_sync: None, syncs_always: false };
+        let keeper = Keeper::new(disk.clone(), None);
+        Self { keeper, disk, wal, last_snapshot: 0, is_torn: false, incarnation: None }
     }
 
     /// Returns a copy of the directory, which nobody uses.
@@ -71,7 +85,8 @@ impl Directory {
         found.content.store.directories.set_own(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot;
-        self.wal.writer = WalWriter::new(self.disk.clone(), found.tail);
+        self.is_torn = found.is_torn;
+        self.wal.writer = WalWriter::new(Segmented(self.disk.clone()), found.tail);
         self.sync();
         self.wal.read_frames(&self.disk);
         Ok(found.content)
@@ -81,14 +96,42 @@ impl Directory {
         is_behind(&self.disk).expect("names can be listed")
     }
 
+    /// Marks the directory as behind if its WAL had a torn end, as the server does at its start.
+    pub(crate) fn mark_if_torn(&self) {
+        if self.is_torn {
+            mark_behind(&self.disk, true).expect("a file can be created");
+        }
+    }
+
     pub(crate) fn note_caught_up(&self) {
         mark_behind(&self.disk, false).expect("a file can be removed");
     }
 
     /// Writes and syncs the WAL, however often that fails.
     pub(crate) fn sync(&mut self) {
+        self.end_sync();
         while self.wal.writer.write().and_then(|()| self.wal.writer.sync()).is_err() {}
         let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
+    }
+
+    /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
+    pub(crate) fn begin_sync(&mut self) -> bool {
+        let sync = self.wal.writer.begin_sync();
+        sync.is_some_and(|sync| self.wal.running_sync.replace(sync).is_none())
+    }
+
+    /// Completes the running sync, if there is one.
+    pub(crate) fn end_sync(&mut self) {
+        if let Some(sync) = self.wal.running_sync.take() {
+            let _ = self.wal.writer.end_sync(sync.run());
+            self.wal.write();
+        }
+    }
+
+    /// Leaves the files as a killed process does: the operating system has the whole WAL.
+    pub(crate) fn end_process(&mut self) {
+        self.wal.running_sync = None;
+        self.wal.write();
     }
 
     /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
@@ -157,7 +200,12 @@ impl Directory {
     }
 }
 
-impl DirectoryWal {
+impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
+    /// Writes the appended frames, however often that fails.
+    fn write(&mut self) {
+        while self.writer.write().is_err() {}
+    }
+
     /// Reads all frames from the files.
     fn read_frames(&mut self, disk: &Disk) {
         self.frames.clear();
@@ -178,13 +226,17 @@ impl DirectoryWal {
     }
 }
 
-impl Wal for DirectoryWal {
+impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
     fn begin(&self) -> u64 {
         self.writer.segments().first().copied().unwrap_or(0)
     }
 
     fn end(&self) -> u64 {
         self.writer.end()
+    }
+
+    fn durable(&self) -> u64 {
+        if self.syncs_always { self.synced() } else { self.end() }
     }
 
     fn synced(&self) -> u64 {
@@ -202,8 +254,41 @@ impl Wal for DirectoryWal {
         let (mut record, at) = (Rope::default(), self.writer.end());
         append_record(&mut record, &frame.bytes);
         self.writer.add(&record);
-        while self.writer.write().is_err() {}
+        if self.running_sync.is_none() {
+            self.write();
+        }
         self.frames.push(Kept { frame, at, next: self.writer.end(), since: now });
+    }
+}
+
+impl<const SEGMENT: u64> Files for Segmented<SEGMENT> {
+    type File = Open;
+
+    const SECTOR: usize = Disk::SECTOR;
+    const SEGMENT_SIZE: u64 = SEGMENT;
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.0.list()
+    }
+
+    fn open(&self, name: &str) -> io::Result<Open> {
+        self.0.open(name)
+    }
+
+    fn create(&self, name: &str) -> io::Result<Open> {
+        self.0.create(name)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.0.remove(name)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync()
     }
 }
 

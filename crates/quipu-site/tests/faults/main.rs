@@ -10,6 +10,7 @@ mod clients;
 mod clock;
 mod disk;
 mod expiry;
+mod failover;
 mod fields;
 mod history;
 mod homes;
@@ -44,13 +45,18 @@ fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
+/// Returns the seeds that the environment asks for, or the first `count`.
+fn seeds(count: u64) -> std::ops::Range<u64> {
+    let number = |name| setting(name).and_then(|value| value.parse::<u64>().ok());
+    let first = number("QUIPU_FIRST_SEED").unwrap_or(1);
+    let count = number("QUIPU_SEEDS").unwrap_or(count);
+    number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)
+}
+
 /// Runs the seeds of one class.
 fn search(test: &str, name: &str) {
-    let number = |name| setting(name).and_then(|value| value.parse::<u64>().ok());
     let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
-    let first = number("QUIPU_FIRST_SEED").unwrap_or(1);
-    let count = number("QUIPU_SEEDS").unwrap_or(default_seeds(class));
-    let seeds = number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1);
+    let seeds = seeds(default_seeds(class));
     let failed: Vec<_> =
         seeds.clone().filter_map(|seed| Some((seed, run(class, seed, None).err()?))).collect();
     let Some((seed, first)) = failed.first() else { return };

@@ -46,13 +46,26 @@ struct Session {
 }
 
 /// An answer of the engine.
-enum Answer {
+pub(crate) enum Answer {
     Began(u64, u64, u64),
     Appended(u64),
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
     Failed,
+}
+
+impl Answer {
+    pub(crate) fn as_reply(&self) -> EngineReply<'_> {
+        match self {
+            Self::Began(first, last, own) => EngineReply::Began { first: *first, last: *last, own: *own },
+            Self::Appended(position) => EngineReply::Appended(*position),
+            Self::Read(messages) => EngineReply::Read(messages),
+            Self::Part(part) => EngineReply::Part(part.as_deref()),
+            Self::Saved => EngineReply::Saved,
+            Self::Failed => EngineReply::Failed,
+        }
+    }
 }
 
 impl Engine {
@@ -93,14 +106,24 @@ impl SharedLog {
         &mut self.sessions[at]
     }
 
-    fn end_session(&mut self, at: usize) {
+    /// Returns the number of a site's present session.
+    pub(crate) fn session_of(&mut self, at: usize) -> u64 {
+        self.session(at).number
+    }
+
+    /// Returns true if a request is a read that must wait for the next message.
+    pub(crate) fn must_wait(&self, ask: &EngineRequest) -> bool {
+        matches!(ask, EngineRequest::Read(after) if self.engine.after(*after).is_empty())
+    }
+
+    pub(crate) fn end_session(&mut self, at: usize) {
         let number = self.session(at).number + 1;
         *self.session(at) = Session { number, ..Session::default() };
         // What a process has sent may still arrive after its end.
         self.calls.retain(|call| call.at != at || matches!(call.ask, EngineRequest::Append(..)));
     }
 
-    fn answer(&mut self, at: usize, site: NodeName, ask: EngineRequest) -> Answer {
+    pub(crate) fn answer(&mut self, at: usize, site: NodeName, ask: EngineRequest) -> Answer {
         self.session(at);
         let (engine, session) = (&mut self.engine, &mut self.sessions[at]);
         match ask {
@@ -203,18 +226,10 @@ impl World {
     }
 
     fn deliver_answer(&mut self, at: usize, answer: &Answer) {
-        let reply = match answer {
-            Answer::Began(first, last, own) => EngineReply::Began { first: *first, last: *last, own: *own },
-            Answer::Appended(position) => EngineReply::Appended(*position),
-            Answer::Read(messages) => EngineReply::Read(messages),
-            Answer::Part(part) => EngineReply::Part(part.as_deref()),
-            Answer::Saved => EngineReply::Saved,
-            Answer::Failed => {
-                self.shared_log.end_session(at);
-                EngineReply::Failed
-            }
-        };
-        self.step(at, Input::SharedLog(reply));
+        if matches!(answer, Answer::Failed) {
+            self.shared_log.end_session(at);
+        }
+        self.step(at, Input::SharedLog(answer.as_reply()));
         if self.class.event == Event::Diskless {
             self.acknowledge(at);
         }

@@ -77,6 +77,13 @@ impl Logs {
     pub(crate) fn refuse(&mut self, index: usize) {
         self.history[index].completion = Completion::Refused;
     }
+
+    /// Checks that the accesses to a log are linearizable, given its final content.
+    pub(crate) fn check(&self, key: &str, log: &[usize]) -> Result<(), String> {
+        let history: Vec<&Access> = self.history.iter().filter(|access| access.key == key).collect();
+        check_at_most_once(&history, log)?;
+        check_linearizable(&history, log)
+    }
 }
 
 impl World {
@@ -192,7 +199,7 @@ fn append_command(key: &str, value: usize) -> String {
     format!("{} {key} {value:0DIGITS$}", if key == STRING { "APPEND" } else { "RPUSH" })
 }
 
-fn read_command(key: &str) -> String {
+pub(crate) fn read_command(key: &str) -> String {
     if key == STRING { format!("GET {key}") } else { format!("LRANGE {key} 0 -1") }
 }
 

@@ -1,0 +1,541 @@
+//! The clients of all sites, and the operator's commands. They check what they are told.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::ReplicaId;
+use quipu_site::{Outcome, Place, Task};
+use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
+use serde_bytes::ByteBuf;
+
+use super::cluster::{Action, Cluster};
+use super::jobs::Jobs;
+use super::locks::Locks;
+use crate::clients::text;
+use crate::strong::{LIST, Logs, STRING, values};
+
+/// The keys that hold jobs, each with the command that lists them.
+pub(super) const QUEUES: [&str; 3] = ["LRANGE queue 0 -1", "LRANGE active 0 -1", "SMEMBERS set"];
+
+/// A log that is not in strong mode. Only scripts use it.
+pub(super) const SCRIPTED: &str = "scripted";
+
+/// The TTL of the key that shows the clock of decisions, in milliseconds.
+const LONG_TTL: i64 = 1_000_000;
+
+// Arguments end with spaces, so the scripts have tabs instead.
+const RUN: &str = "return\tredis.call(ARGV[1],KEYS[1],unpack(ARGV,2))";
+const IF_HOLDER: &str =
+    "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
+const READ_CLOCK: &str =
+    "redis.call('SET',KEYS[1],1,'PX',ARGV[1])\treturn\tredis.call('PEXPIRETIME',KEYS[1])";
+
+/// Something that a client does.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Work {
+    /// Adds a job with a plain write.
+    Push,
+    Pop,
+    BlockingPop,
+    /// Moves a job to the list of active ones.
+    Move,
+    /// Adds a job to a stream, or reads it in a consumer group.
+    Stream,
+    /// Closes the connection, or reaches the timeout of a blocking pop.
+    Leave,
+    Lock,
+    Extend,
+    Release,
+    /// Looks for the own name in the lock with a plain read, while the reply is missing.
+    Look,
+    ReadClock,
+    /// Appends to strong logs or reads them, without waiting for the connection's earlier replies.
+    Pipeline,
+    /// Appends to a log or reads it in a script.
+    Script,
+    /// Reads the site's own replica of a log, and of the counter that transactions change.
+    Peek,
+    /// Takes the next number in a transaction with `WATCH`.
+    Watch,
+    /// Increments a counter with a plain write, and reads it in a script.
+    Count,
+}
+
+/// The state of all clients.
+#[derive(Default)]
+pub(super) struct Clientele {
+    /// The requests whose clients wait, by site and number.
+    open: BTreeMap<(usize, u64), Request>,
+    /// The number of the connection on which each site gets pipelines.
+    connections: BTreeMap<usize, usize>,
+    connected: usize,
+    /// The mix of commands. It is empty while the clients rest.
+    pub(super) work: &'static [Work],
+    pub(super) jobs: Jobs,
+    pub(super) locks: Locks,
+    pub(super) logs: Logs,
+    /// The contents of the scripted log that plain reads have shown.
+    pub(super) peeked: BTreeSet<Vec<usize>>,
+    /// The values that pipelines have published after appending them.
+    pub(super) published: BTreeSet<usize>,
+    /// The numbers that transactions have taken.
+    pub(super) numbers: BTreeSet<usize>,
+    /// The ended requests, except those that wait for an element.
+    pub(super) waits: Vec<Wait>,
+}
+
+struct Request {
+    purpose: Purpose,
+    incarnation: ReplicaId,
+    since: u64,
+    /// The keys for whose elements the client waits.
+    sources: Vec<String>,
+}
+
+/// The meaning of a request's replies.
+#[derive(Debug)]
+enum Purpose {
+    Pop,
+    Lock(usize),
+    Extend(usize),
+    ReadClock,
+    /// The accesses to logs with these indexes, on the site's connection for pipelines or on a new one.
+    Accesses(Vec<usize>, bool),
+    Watch(usize),
+    /// The reply is at least this number.
+    Count(i64),
+    /// The command must succeed, whatever its reply.
+    Other,
+    /// The command may fail.
+    Operate,
+}
+
+/// The time for which a client of a site has waited, and whether it then got a reply instead of an error.
+#[derive(Clone, Copy)]
+pub(super) struct Wait {
+    pub(super) at: usize,
+    pub(super) since: u64,
+    pub(super) until: u64,
+    pub(super) is_answered: bool,
+}
+
+impl Clientele {
+    /// Forgets the clients of a site whose process has ended.
+    pub(super) fn disconnect(&mut self, at: usize) {
+        self.open.retain(|(site, _), _| *site != at);
+        self.connections.remove(&at);
+    }
+
+    /// Returns the site and the beginning of each open request that waits for no element.
+    pub(super) fn unanswered(&self) -> impl Iterator<Item = (usize, u64)> {
+        self.open
+            .iter()
+            .filter(|(_, request)| request.sources.is_empty())
+            .map(|((at, _), request)| (*at, request.since))
+    }
+
+    /// Returns the site, the number and the keys of each request that waits for an element.
+    pub(super) fn blocked(&self) -> Vec<(usize, u64, Vec<String>)> {
+        let blocked = self.open.iter().filter(|(_, request)| !request.sources.is_empty());
+        blocked.map(|((at, number), request)| (*at, *number, request.sources.clone())).collect()
+    }
+
+    fn new_connection(&mut self) -> usize {
+        self.connected += 1;
+        self.connected
+    }
+
+    /// Returns the numbers of the open requests of a site's connection for pipelines.
+    fn pipelined(&self, at: usize) -> Vec<u64> {
+        let open = self.open.range((at, 0)..=(at, u64::MAX));
+        let pipelined = open.filter(|(_, request)| matches!(request.purpose, Purpose::Accesses(_, true)));
+        pipelined.map(|((_, number), _)| *number).collect()
+    }
+}
+
+impl Cluster {
+    pub(super) fn begin_work(&mut self) {
+        self.clients.work = self.profile.work;
+        self.next_command();
+    }
+
+    pub(super) fn next_command(&mut self) {
+        if self.clients.work.is_empty() {
+            return;
+        }
+        let delay = self.rng.u64(1..=2 * self.profile.interval);
+        self.schedule(delay, Action::NextCommand);
+        if let Some(at) = self.rng.choice(self.serving()) {
+            let work = self.draw(self.clients.work);
+            self.work(at, work);
+        }
+    }
+
+    pub(super) fn work(&mut self, at: usize, work: Work) {
+        self.set_time(at);
+        match work {
+            Work::Push => self.push(at),
+            Work::Pop => {
+                let line = self.draw(&["LPOP queue", "RPOP queue", "LPOP active", "SPOP set"]);
+                self.submit(at, Purpose::Pop, &[line]);
+            }
+            Work::BlockingPop => {
+                let line = self.draw(&["BLPOP queue 0", "BRPOP active queue 0"]);
+                self.submit(at, Purpose::Pop, &[line]);
+            }
+            Work::Move => {
+                let line = self.draw(&["LMOVE queue active LEFT RIGHT", "BLMOVE queue active LEFT RIGHT 0"]);
+                self.submit(at, Purpose::Other, &[line]);
+            }
+            Work::Stream => self.use_stream(at),
+            Work::Leave => self.leave(at),
+            Work::Lock | Work::Extend | Work::Release | Work::Look => self.use_lock(at, work),
+            Work::ReadClock => {
+                self.submit(at, Purpose::ReadClock, &[&format!("EVAL {READ_CLOCK} 1 clock {LONG_TTL}")]);
+            }
+            Work::Pipeline => (0..self.rng.u8(1..4)).for_each(|_| self.send_pipelined(at)),
+            Work::Script => {
+                let connection = self.clients.new_connection();
+                let (index, line) = self.clients.logs.invoke(SCRIPTED, self.rng.bool(), at, connection);
+                self.submit(at, Purpose::Accesses(vec![index], false), &[&in_script(&line)]);
+            }
+            Work::Peek => self.peek(at),
+            Work::Watch => {
+                let next = self.number(at) + 1;
+                self.submit(
+                    at,
+                    Purpose::Watch(next),
+                    &[&format!("SET number {next}"), &format!("RPUSH numbers {next:04}")],
+                );
+            }
+            Work::Count => {
+                if let Reply::Integer(count) = self.write(at, "INCR count") {
+                    self.submit(at, Purpose::Count(count), &[&in_script("GET count")]);
+                }
+            }
+        }
+    }
+
+    /// Sends a command of the operator, which may fail.
+    pub(super) fn operate(&mut self, at: usize, line: &str) {
+        self.set_time(at);
+        self.submit(at, Purpose::Operate, &[line]);
+    }
+
+    /// Ends the time of a client that waits for an element. If the home may have taken one, it awaits the answer.
+    pub(super) fn time_out(&mut self, at: usize, number: u64) {
+        self.trace(|| format!("s{at}: the time of {number} is over"));
+        if !self.site(at).end_waiting(number) {
+            return self.abandon(at, number);
+        }
+        let now = self.now;
+        self.clients
+            .open
+            .entry((at, number))
+            .and_modify(|request| (request.since, request.sources) = (now, Vec::new()));
+        self.hurry_request(at, number);
+    }
+
+    pub(super) fn answer(&mut self, at: usize, number: u64, outcome: &Outcome) {
+        let Some(request) = self.clients.open.remove(&(at, number)) else {
+            return self
+                .expect(Err(format!("s{at} answers request {number}, for which nobody waits: {outcome:?}")));
+        };
+        match outcome {
+            Outcome::Reply(result) => {
+                let replies = decode(result);
+                self.trace(|| format!("s{at}: ({number}) -> {replies:?}"));
+                self.finish(at, &request, replies);
+            }
+            Outcome::Refused(_) | Outcome::Unknown => {
+                self.trace(|| format!("s{at}: ({number}) -> {outcome:?}"));
+                self.fail(at, &request, *outcome != Outcome::Unknown);
+            }
+        }
+    }
+
+    /// Checks a message that a pipeline has published: the decision before it is committed, and ran once.
+    pub(super) fn note_published(&mut self, at: usize, payload: &[u8]) {
+        let value = values(Reply::Bulk(payload.to_vec()))[0];
+        let is_applied = values(self.call(at, &format!("LRANGE {LIST} 0 -1"))).contains(&value);
+        if !is_applied || !self.clients.published.insert(value) {
+            self.expect(Err(format!("s{at} publishes {value} before its commit, or twice")));
+        }
+        self.count("published messages");
+    }
+
+    /// Returns the latest number that a transaction has taken, as a site knows it.
+    pub(super) fn number(&mut self, at: usize) -> usize {
+        text(self.call(at, "GET number")).map_or(0, |number| number.parse().expect("a number"))
+    }
+
+    /// Runs a plain write, which must neither wait nor fail, whatever the state of the election.
+    pub(super) fn write(&mut self, at: usize, line: &str) -> Reply {
+        let is_local = place(self, at, line) == Place::Everywhere && self.site(at).refusal(true).is_none();
+        let reply = self.call(at, line);
+        self.trace(|| format!("s{at}: {line} -> {reply:?}"));
+        if !is_local || matches!(reply, Reply::Error(_)) {
+            self.expect(Err(format!("s{at} does not run the plain write {line} at once")));
+        }
+        self.commit(at);
+        reply
+    }
+
+    fn push(&mut self, at: usize) {
+        let command = self.draw(&["RPUSH queue", "RPUSH queue", "LPUSH queue", "SADD set"]);
+        let line = format!("{command} {}", self.clients.jobs.next_name());
+        let store = &self.site(at).store;
+        let change = (store.id(), store.version().of(store.id()) + 1);
+        self.clients.jobs.note_added(Some(change));
+        self.write(at, &line);
+    }
+
+    fn use_stream(&mut self, at: usize) {
+        if self.rng.bool() {
+            return self.submit(
+                at,
+                Purpose::Pop,
+                &["XREADGROUP GROUP group worker COUNT 2 STREAMS stream >"],
+            );
+        }
+        let line = format!("XADD stream * job {}", self.clients.jobs.next_name());
+        self.clients.jobs.note_added(None);
+        self.write(at, &line);
+    }
+
+    fn leave(&mut self, at: usize) {
+        let open = self.clients.open.range((at, 0)..=(at, u64::MAX));
+        let Some(((_, number), request)) = self.rng.choice(open.collect::<Vec<_>>()) else { return };
+        let number = *number;
+        if matches!(request.purpose, Purpose::Accesses(_, true)) {
+            self.clients.connections.remove(&at);
+            self.clients.pipelined(at).into_iter().rev().for_each(|number| self.abandon(at, number));
+        } else if !request.sources.is_empty() && self.rng.bool() {
+            self.time_out(at, number);
+        } else {
+            self.abandon(at, number);
+        }
+    }
+
+    fn abandon(&mut self, at: usize, number: u64) {
+        if self.clients.open.remove(&(at, number)).is_some() {
+            self.trace(|| format!("s{at}: the client of {number} leaves"));
+            self.site(at).abandon(number);
+            self.hurry_request(at, number);
+        }
+    }
+
+    fn use_lock(&mut self, at: usize, work: Work) {
+        let shown: Option<usize> = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
+        match (work, self.clients.locks.holder()) {
+            (Work::Lock, _) => {
+                let ttl = self.draw(&[300, 600, 1500]);
+                let client = self.clients.locks.add_client(ttl);
+                self.submit(at, Purpose::Lock(client), &[&format!("SET lock {client} PX {ttl} NX")]);
+            }
+            (Work::Extend, Some((client, ttl))) => {
+                self.submit(
+                    at,
+                    Purpose::Extend(client),
+                    &[&format!("EVAL {IF_HOLDER} 1 lock {client} PEXPIRE {ttl}")],
+                );
+            }
+            (Work::Release, Some((client, _))) => {
+                self.clients.locks.release(client);
+                if shown == Some(client) && self.rng.bool() {
+                    self.write(at, "DEL lock");
+                } else {
+                    self.submit(at, Purpose::Other, &[&format!("EVAL {IF_HOLDER} 1 lock {client} DEL")]);
+                }
+            }
+            (Work::Look, _) => {
+                let is_shown = |request: &&Request| matches!(request.purpose, Purpose::Lock(client) if Some(client) == shown);
+                if let Some((client, request)) = shown.zip(self.clients.open.values().find(is_shown)) {
+                    let result = self.clients.locks.hold(client, request.since, self.now);
+                    self.expect(result);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn send_pipelined(&mut self, at: usize) {
+        let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
+        let is_here = self.site(at).is_here(&place);
+        // At a fixed home, a connection first waits for the requests that it sent before a move.
+        if is_here && !self.clients.pipelined(at).is_empty() {
+            return;
+        }
+        let fresh = self.clients.new_connection();
+        let connection = *self.clients.connections.entry(at).or_insert(fresh);
+        let (mut indexes, mut lines) = (Vec::new(), Vec::new());
+        for _ in 0..self.rng.u8(1..3) {
+            let key = self.draw(&[LIST, LIST, STRING]);
+            let (index, line) = self.clients.logs.invoke(key, self.rng.bool(), at, connection);
+            indexes.push(index);
+            lines.push(line);
+        }
+        if !is_here && lines[0].starts_with("RPUSH") {
+            lines.push(format!("PUBLISH news {:04}", indexes[0]));
+        }
+        self.submit(
+            at,
+            Purpose::Accesses(indexes, true),
+            &lines.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
+    }
+
+    /// Reads what a site shows of decisions. A transaction is there completely, or not at all.
+    fn peek(&mut self, at: usize) {
+        let log = values(self.call(at, &format!("LRANGE {SCRIPTED} 0 -1")));
+        self.clients.peeked.insert(log);
+        let (number, numbers) = (self.number(at), values(self.call(at, "LRANGE numbers 0 -1")));
+        if !numbers.iter().copied().eq(1..=number) {
+            self.expect(Err(format!("s{at} shows the number {number}, and the list {numbers:?}")));
+        }
+    }
+
+    /// Runs commands at their home: at once if that is this site, and otherwise as a request.
+    fn submit(&mut self, at: usize, purpose: Purpose, lines: &[&str]) {
+        let is_transaction = matches!(purpose, Purpose::Watch(_));
+        let place = if is_transaction {
+            self.site(at).place_of(b"number", Mode::Decisions)
+        } else {
+            lines.iter().map(|line| place(self, at, line)).fold(Place::Everywhere, Place::and)
+        };
+        let key = if let Place::Home { key, .. } = &place { key.clone() } else { Vec::new() };
+        let (now, site) = (self.clocks(at), self.site(at));
+        let watched = is_transaction.then(|| vec![(ByteBuf::from("number"), site.watch_digest(b"number"))]);
+        let commands = lines.iter().map(|line| line.split(' ').map(ByteBuf::from).collect()).collect();
+        let task = Task { key: ByteBuf::from(key), commands, watched, ..Task::default() };
+        let sources =
+            task.sources().into_iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
+        let request = Request { purpose, incarnation: site.store.id(), since: self.now, sources };
+        if matches!(request.purpose, Purpose::Pop) {
+            self.clients.jobs.note_pop(request.incarnation);
+        }
+        let replies = if !request.sources.is_empty() {
+            self.site(at).wait(task, now).map(|reply| decode(&reply))
+        } else if self.site(at).is_here(&place) {
+            let replies = lines.iter().map(|line| self.call(at, line)).collect();
+            Ok(if is_transaction { vec![Reply::Array(replies)] } else { replies })
+        } else if let Ok(number) = self.site(at).ask(task, now) {
+            Err(number)
+        } else {
+            self.trace(|| format!("s{at} refuses {}", shown(lines)));
+            return self.fail(at, &request, true);
+        };
+        match replies {
+            Err(number) => {
+                self.trace(|| format!("s{at} asks: {} ({number})", shown(lines)));
+                if self.site(at).election().is_some_and(|status| status.is_relayed) {
+                    self.count("relayed requests");
+                }
+                self.clients.open.insert((at, number), request);
+                self.hurry_request(at, number);
+            }
+            Ok(replies) => {
+                self.trace(|| format!("s{at}: {} -> {replies:?}", shown(lines)));
+                self.commit(at);
+                self.finish(at, &request, replies);
+            }
+        }
+    }
+
+    fn hurry_request(&mut self, at: usize, number: u64) {
+        if let Some(home) = self.site(at).asked_site(number) {
+            self.hurry_link(at, home);
+        }
+        self.commit(at);
+    }
+
+    /// Checks the replies to a request.
+    fn finish(&mut self, at: usize, request: &Request, mut replies: Vec<Reply>) {
+        let Request { purpose, incarnation, since, .. } = request;
+        if self.profile.syncs_always && !matches!(purpose, Purpose::Operate) {
+            // The server holds the reply back until this sync has ended.
+            self.sync_now(at);
+        }
+        self.count("replies");
+        self.note_wait(at, request, true);
+        // A blocked client whose time was over gets an empty reply.
+        replies.resize(replies.len().max(1), Reply::Null);
+        let (now, Clientele { jobs, locks, logs, numbers, .. }) = (self.now, &mut self.clients);
+        let result = match (purpose, &replies[0]) {
+            (Purpose::Operate, _) => Ok(()),
+            (_, Reply::Error(error)) => Err(format!("{purpose:?} at s{at} fails: {error}")),
+            (Purpose::Pop, reply) => jobs.receive(*incarnation, reply),
+            (Purpose::Lock(client), Reply::Status(_)) => {
+                locks.hold(*client, *since, now).and_then(|()| self.check_token(at, *client, *since))
+            }
+            (Purpose::Extend(client), Reply::Integer(1)) => locks.hold(*client, *since, now),
+            (Purpose::ReadClock, Reply::Integer(expiry)) => locks.note_clock(expiry - LONG_TTL, *since, now),
+            (Purpose::Accesses(indexes, _), _) if replies.len() >= indexes.len() => {
+                indexes.iter().zip(replies).try_for_each(|(index, reply)| logs.complete(*index, reply))
+            }
+            (Purpose::Watch(number), Reply::Array(_)) if numbers.insert(*number) => Ok(()),
+            (Purpose::Count(least), Reply::Bulk(count))
+                if String::from_utf8_lossy(count).parse::<i64>().is_ok_and(|count| count >= *least) =>
+            {
+                Ok(())
+            }
+            (Purpose::Lock(_) | Purpose::Extend(_) | Purpose::Watch(_), Reply::Null)
+            | (Purpose::Other, _) => Ok(()),
+            _ => Err(format!("{purpose:?} at s{at} gets {replies:?}")),
+        };
+        self.expect(result);
+    }
+
+    /// Notes an error instead of a reply. If the request `is_refused`, it has not run and never will.
+    fn fail(&mut self, at: usize, request: &Request, is_refused: bool) {
+        self.count("errors");
+        self.note_wait(at, request, false);
+        if let (Purpose::Accesses(indexes, _), true) = (&request.purpose, is_refused) {
+            for index in indexes {
+                self.clients.logs.refuse(*index);
+            }
+        }
+    }
+
+    fn note_wait(&mut self, at: usize, request: &Request, is_answered: bool) {
+        if request.sources.is_empty() || !is_answered {
+            self.clients.waits.push(Wait { at, since: request.since, until: self.now, is_answered });
+        }
+    }
+
+    /// Reads the fencing token of a new holder, if its site still shows the lock.
+    fn check_token(&mut self, at: usize, client: usize, since: u64) -> Result<(), String> {
+        if text(self.call(at, "GET lock")) != Some(client.to_string()) {
+            return Ok(());
+        }
+        self.count("fencing tokens");
+        match self.call(at, "QUIPU.FENCE lock") {
+            Reply::Integer(token) => self.clients.locks.note_token(token, since, self.now),
+            reply => Err(format!("{client} holds the lock with the token {reply:?}")),
+        }
+    }
+}
+
+fn place(cluster: &mut Cluster, at: usize, line: &str) -> Place {
+    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    // `PUBLISH` is no command of the store. It travels with the decisions before it.
+    let Some(command) = CommandSpec::find(&args) else { return Place::Everywhere };
+    cluster.site(at).place(Database::STORED, command, &args[1..], false)
+}
+
+/// Returns a script that runs a command on one key.
+fn in_script(line: &str) -> String {
+    let mut words: Vec<&str> = line.split(' ').collect();
+    words.swap(0, 1);
+    format!("EVAL {RUN} 1 {}", words.join(" "))
+}
+
+/// Returns commands without the texts of their scripts.
+fn shown(lines: &[&str]) -> String {
+    lines.join(", ").split(' ').filter(|word| !word.contains('\t')).collect::<Vec<_>>().join(" ")
+}
+
+fn decode(result: &[u8]) -> Vec<Reply> {
+    let mut replies = Replies::default();
+    play(result, &mut replies);
+    replies.take()
+}

@@ -1,0 +1,537 @@
+//! The agenda of a run, and the sites on their machines. This is what `quipu serve` does around a [`Site`].
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_site::{
+    Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site, SnapshotStep,
+    Wal as _,
+};
+use quipu_store::{Database, Replies, Reply};
+
+use super::Tally;
+use super::clients::Clientele;
+use super::consensus::Consensus;
+use super::engine::{self, EngineAction, Nats};
+use super::links::{Network, Packet};
+use super::nemesis::{Fault, Nemesis};
+use super::profiles::Profile;
+use crate::disk::Directory;
+
+/// The wall clock at the beginning of a run, in milliseconds.
+const EPOCH: u64 = 100_000_000;
+
+/// The time between two ticks, in milliseconds.
+pub(super) const TICK: u64 = 100;
+
+/// The size of a snapshot's chunks, in bytes.
+const CHUNK: usize = 500;
+
+/// The most times that a site may ask for another poll without any input.
+const MAX_POLLS: usize = 100;
+
+/// A data directory whose segments are so large that they rarely cause a sync.
+pub(super) type Volume = Directory<4096>;
+
+pub(super) struct Cluster {
+    pub(super) profile: Profile,
+    pub(super) timing: Timing,
+    pub(super) rng: fastrand::Rng,
+    /// Milliseconds since the beginning.
+    pub(super) now: u64,
+    /// The future actions by time, and then in the order of their scheduling.
+    agenda: BTreeMap<(u64, u64), Action>,
+    scheduled: u64,
+    pub(super) machines: Vec<Machine>,
+    pub(super) network: Network,
+    pub(super) nats: Nats,
+    pub(super) nemesis: Nemesis,
+    pub(super) clients: Clientele,
+    pub(super) consensus: Consensus,
+    /// True if the cluster is founded with an elected home. Otherwise its operator switches to one.
+    pub(super) elects: bool,
+    pub(super) tally: Tally,
+    /// The first violation.
+    problem: Option<String>,
+    /// The events so far, if they are recorded.
+    pub(super) events: Option<Vec<String>>,
+}
+
+/// The values that a run has drawn from the lists of its profile.
+#[derive(Debug)]
+pub(super) struct Timing {
+    pub(super) timeout: u64,
+    pub(super) latency: u64,
+    pub(super) sync: u64,
+    pub(super) snapshot_after: u64,
+}
+
+pub(super) struct Machine {
+    pub(super) name: NodeName,
+    pub(super) role: Role,
+    pub(super) directory: Volume,
+    pub(super) site: Option<Site>,
+    /// The number of the process. It grows with each start and each end.
+    pub(super) process: u64,
+    pub(super) has_power: bool,
+    /// The time until which the process is suspended.
+    pub(super) paused_until: u64,
+    /// The time before which no sync ends.
+    pub(super) stalled_until: u64,
+    started: u64,
+    /// The wall clock's lead over the world's time.
+    lead: u64,
+    /// The position up to which the checks have seen the WAL, and that before which it was trimmed.
+    checked: u64,
+    trimmed: u64,
+    /// The incarnation as of the latest step.
+    incarnation: Option<ReplicaId>,
+    is_behind: bool,
+}
+
+/// Something that happens at a certain time. Numbers of machines are their indexes.
+pub(super) enum Action {
+    /// A task of one process of a machine. It ends with the process.
+    Process(usize, u64, Duty),
+    Deliver(Packet),
+    Engine(EngineAction),
+    Start(usize),
+    Strike(Fault, usize),
+    NextFault,
+    NextCommand,
+}
+
+/// A task of a server.
+pub(super) enum Duty {
+    Tick,
+    EndSync,
+    NoteSynced,
+    SaveChunk,
+    OfferRoom(usize),
+    Connect(usize),
+    Resume,
+}
+
+impl Cluster {
+    pub(super) fn new(profile: Profile, seed: u64, is_traced: bool) -> Self {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut draw = |values: &[u64]| values[rng.usize(..values.len())];
+        let timing = Timing {
+            timeout: draw(profile.timeouts),
+            latency: draw(profile.latencies),
+            sync: draw(profile.syncs),
+            snapshot_after: draw(profile.snapshots),
+        };
+        let skew = draw(profile.skews);
+        let machines = profile.roles.iter().enumerate();
+        let machines = machines.map(|(at, role)| Machine::new(at, *role, rng.u64(..=skew))).collect();
+        Self {
+            profile,
+            events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
+            timing,
+            elects: rng.bool(),
+            rng,
+            now: 0,
+            agenda: BTreeMap::new(),
+            scheduled: 0,
+            machines,
+            network: Network::new(profile.roles.len()),
+            nats: Nats::default(),
+            nemesis: Nemesis::default(),
+            clients: Clientele::default(),
+            consensus: Consensus::default(),
+            tally: Tally::new(),
+            problem: None,
+        }
+    }
+
+    /// Lets some milliseconds pass. Fails at the first violation.
+    pub(super) fn run(&mut self, millis: u64) -> Result<(), String> {
+        self.run_until(millis, &|_| false).map(drop)
+    }
+
+    /// Runs for at most `millis`, and returns true right after an action that makes a condition hold.
+    pub(super) fn run_until(
+        &mut self,
+        millis: u64,
+        is_reached: &dyn Fn(&Self) -> bool,
+    ) -> Result<bool, String> {
+        let end = self.now + millis;
+        while self.problem.is_none()
+            && let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= end)
+        {
+            let ((time, _), action) = entry.remove_entry();
+            self.now = time;
+            self.perform(action);
+            if self.problem.is_none() && is_reached(self) {
+                return Ok(true);
+            }
+        }
+        self.now = end;
+        self.problem.take().map_or(Ok(false), Err)
+    }
+
+    pub(super) fn schedule(&mut self, delay: u64, action: Action) {
+        self.scheduled += 1;
+        self.agenda.insert((self.now + delay, self.scheduled), action);
+    }
+
+    /// Schedules a task of the process that runs on a machine now.
+    pub(super) fn assign(&mut self, at: usize, delay: u64, duty: Duty) {
+        self.schedule(delay, Action::Process(at, self.machines[at].process, duty));
+    }
+
+    /// Records the result of a check.
+    pub(super) fn expect(&mut self, result: Result<(), String>) {
+        if let Err(problem) = result {
+            self.trace(|| format!("VIOLATION: {problem}"));
+            self.problem.get_or_insert(problem);
+        }
+    }
+
+    pub(super) fn trace(&mut self, text: impl FnOnce() -> String) {
+        if let Some(events) = &mut self.events {
+            events.push(format!("{} {}", self.now, text()));
+        }
+    }
+
+    pub(super) fn count(&mut self, event: &'static str) {
+        *self.tally.entry(event).or_default() += 1;
+    }
+
+    pub(super) fn draw<T: Copy>(&mut self, values: &[T]) -> T {
+        values[self.rng.usize(..values.len())]
+    }
+
+    /// Starts the site of a machine, unless it runs.
+    pub(super) fn start(&mut self, at: usize) {
+        if self.machines[at].site.is_some() {
+            return;
+        }
+        let (seed, settings) = (self.rng.u64(1..), self.settings(at));
+        let machine = &mut self.machines[at];
+        let opened = machine.directory.open(machine.name.as_str(), seed, (false, false));
+        let mut site = Site::open(opened.expect("no fault damages a directory"), settings, seed);
+        machine.directory.mark_if_torn();
+        machine.directory.wal.syncs_always = self.profile.syncs_always;
+        machine.is_behind = machine.directory.is_behind();
+        if machine.is_behind {
+            site.note_behind();
+        }
+        (machine.process, machine.has_power, machine.started) = (machine.process + 1, true, self.now);
+        (machine.checked, machine.trimmed) = (machine.directory.wal.end(), 0);
+        let (id, lead) = (site.store.id(), machine.lead);
+        machine.site = Some(site);
+        self.trace(|| format!("s{at} starts as {id}, with a clock {lead} ms ahead"));
+        self.tick(at);
+    }
+
+    /// Ends the process of a machine at once.
+    pub(super) fn end_process(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        machine.site = None;
+        machine.directory.end_process();
+        (machine.process, machine.paused_until, machine.incarnation) = (machine.process + 1, 0, None);
+        self.close_links(at);
+        self.nats.end_session(at);
+        self.clients.disconnect(at);
+    }
+
+    /// Passes an event to a site, and carries out what follows from it.
+    pub(super) fn step(&mut self, at: usize, input: Input<'_>) {
+        self.drive(at, input);
+        self.commit(at);
+    }
+
+    /// Appends a site's changes to its WAL, and wakes the tasks that have work now.
+    pub(super) fn commit(&mut self, at: usize) {
+        let now = self.clocks(at);
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
+        let mut polls = 0..MAX_POLLS;
+        while self.site(at).needs_poll() {
+            assert!(polls.next().is_some(), "s{at} needs a poll for ever");
+            self.drive(at, Input::Poll);
+        }
+        let has_grown = self.check_new_frames(at);
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        if site.as_ref().is_some_and(|site| site.syncs.is_due(&directory.wal)) || self.profile.syncs_always {
+            self.begin_sync(at);
+        }
+        while let Some(name) = self.site(at).take_answered_site() {
+            self.hurry_link(at, name);
+        }
+        if has_grown {
+            self.note_progress(at);
+        }
+    }
+
+    /// Lets another voter lead, if this site does. Returns that voter.
+    pub(super) fn transfer_leadership(&mut self, at: usize) -> Option<NodeName> {
+        let (now, mut effects) = (self.clocks(at), Vec::new());
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        let successor = site.as_mut()?.transfer_leadership(&mut directory.wal, now, &mut effects);
+        for effect in effects {
+            self.carry_out(at, effect);
+        }
+        successor
+    }
+
+    /// Puts all changes of a site on disk without letting time pass.
+    pub(super) fn sync_now(&mut self, at: usize) {
+        let now = self.clocks(at);
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
+        directory.sync();
+        self.assign(at, 0, Duty::NoteSynced);
+    }
+
+    /// Runs a command on the store of a site. The caller commits its changes.
+    pub(super) fn call(&mut self, at: usize, line: &str) -> Reply {
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let mut replies = Replies::default();
+        quipu_store::execute(&mut self.site(at).store, Database::STORED, &args, &mut replies);
+        replies.take().pop().expect("every command has a reply")
+    }
+
+    pub(super) fn site(&mut self, at: usize) -> &mut Site {
+        self.machines[at].site.as_mut().expect("the site runs")
+    }
+
+    /// Sets the time of a site, as its server does before commands.
+    pub(super) fn set_time(&mut self, at: usize) {
+        let now = self.clocks(at);
+        self.site(at).set_time(now);
+    }
+
+    pub(super) fn clocks(&self, at: usize) -> Now {
+        let Machine { lead, started, .. } = self.machines[at];
+        Now { wall: EPOCH + self.now + lead, steady: self.now - started + 1 }
+    }
+
+    /// Returns the machine of a site.
+    pub(super) fn find(&self, name: NodeName) -> Option<usize> {
+        self.machines.iter().position(|machine| machine.name == name)
+    }
+
+    /// Returns true if the process of a machine runs and is not suspended.
+    pub(super) fn is_awake(&self, at: usize) -> bool {
+        self.machines[at].site.is_some() && self.machines[at].paused_until <= self.now
+    }
+
+    /// Returns true if a site accepts the commands of clients.
+    pub(super) fn is_serving(&self, at: usize) -> bool {
+        let Machine { site, role, .. } = &self.machines[at];
+        let is_open = site.as_ref().is_some_and(|site| !site.is_loading() && !site.is_clock_unverified());
+        is_open && *role != Role::Witness && self.is_awake(at) && !self.nemesis.is_stopping(at)
+    }
+
+    pub(super) fn serving(&self) -> Vec<usize> {
+        (0..self.machines.len()).filter(|at| self.is_serving(*at)).collect()
+    }
+
+    /// Returns the running site that leads in the highest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let term = |at: usize| self.machines[at].site.as_ref()?.leadership().filter(|(_, leads)| *leads);
+        (0..self.machines.len()).filter_map(|at| Some((term(at)?, at))).max().map(|(_, at)| at)
+    }
+
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Process(at, process, _) if self.machines[at].process != process => {}
+            Action::Process(at, _, duty) if !self.is_awake(at) => {
+                self.assign(at, self.machines[at].paused_until - self.now, duty);
+            }
+            Action::Process(at, _, Duty::Tick) => self.tick(at),
+            Action::Process(at, _, Duty::EndSync) => {
+                self.machines[at].directory.end_sync();
+                self.note_synced(at);
+            }
+            Action::Process(at, _, Duty::NoteSynced) => self.note_synced(at),
+            Action::Process(at, _, Duty::SaveChunk) => self.save_chunk(at),
+            Action::Process(at, _, Duty::OfferRoom(to)) => self.offer_room(at, to),
+            Action::Process(at, _, Duty::Connect(to)) => self.connect(at, to),
+            Action::Process(_, _, Duty::Resume) => self.release_packets(),
+            Action::Deliver(packet) => self.deliver(packet),
+            Action::Engine(action) => engine::perform(self, action),
+            Action::Start(at) => self.start(at),
+            Action::Strike(fault, at) => self.strike_if_faulty(fault, at),
+            Action::NextFault => self.next_fault(),
+            Action::NextCommand => self.next_command(),
+        }
+    }
+
+    fn settings(&self, at: usize) -> Settings {
+        let Profile { uses_shared_log, roles, .. } = self.profile;
+        let others = (0..roles.len()).filter(|other| *other != at && !uses_shared_log);
+        let founds = at == 0 && self.machines[at].process == 0 && !uses_shared_log;
+        Settings {
+            peers: others.map(|other| other.to_string()).collect(),
+            cluster: founds.then_some(NonZeroU64::MIN),
+            snapshot_after: self.timing.snapshot_after,
+            chunk: CHUNK,
+            elects: self.elects,
+            role: roles[at],
+            failover_after: self.timing.timeout,
+            ..Settings::new(if uses_shared_log { format!("{ON_SHARED_LOG}{at}") } else { at.to_string() })
+        }
+    }
+
+    fn tick(&mut self, at: usize) {
+        self.assign(at, TICK, Duty::Tick);
+        self.end_silent_links(at);
+        self.set_time(at);
+        self.step(at, Input::Tick);
+        // The server syncs about once a second in any case.
+        if self.rng.u8(..10) == 0 {
+            self.begin_sync(at);
+        }
+        if self.machines[at].is_behind && !self.site(at).is_behind() {
+            self.machines[at].is_behind = false;
+            self.machines[at].directory.note_caught_up();
+        }
+        self.continue_stop(at);
+    }
+
+    /// Passes an event to a site, and carries out the effects.
+    fn drive(&mut self, at: usize, input: Input<'_>) {
+        let (now, mut effects) = (self.clocks(at), Vec::new());
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        site.as_mut().expect("the site runs").step(input, &mut directory.wal, now, &mut effects);
+        for effect in effects {
+            self.carry_out(at, effect);
+        }
+        self.check_leadership(at);
+        let id = self.site(at).store.id();
+        if self.machines[at].incarnation.replace(id).is_some_and(|earlier| earlier != id) {
+            self.trace(|| format!("s{at} has received a snapshot, and continues as {id}"));
+            self.count("received snapshots");
+        }
+    }
+
+    fn carry_out(&mut self, at: usize, effect: Effect) {
+        match effect {
+            Effect::Send(name, message) => self.send(at, name, message.into_vec()),
+            Effect::Unlink(name, reason) => {
+                self.trace(|| format!("s{at} ends its link to {name}: {}", reason.text));
+                if let Some(other) = self.find(name) {
+                    self.unlink(at, other);
+                }
+            }
+            Effect::Dial(address) => {
+                let other = address.trim_start_matches(ON_SHARED_LOG).parse().expect("an index");
+                self.assign(at, 3 * self.timing.latency, Duty::Connect(other));
+            }
+            Effect::Answer(number, outcome) => self.answer(at, number, &outcome),
+            Effect::Publish { payload, .. } => self.note_published(at, &payload),
+            Effect::Snapshot(step) => {
+                let has_open = |status: ElectionStatus| status.open.0 > 0;
+                if matches!(step, SnapshotStep::Begin) && self.site(at).election().is_some_and(has_open) {
+                    self.count("snapshots with open entries");
+                }
+                if let Some((position, size)) = self.machines[at].directory.save(step) {
+                    self.drive(at, Input::SnapshotSaved(position, size));
+                    // The end of a snapshot has synced the WAL.
+                    self.assign(at, 0, Duty::NoteSynced);
+                } else {
+                    let delay = self.rng.u64(..=self.timing.sync);
+                    self.assign(at, delay, Duty::SaveChunk);
+                }
+            }
+            Effect::DropWalBefore(position) => {
+                let machine = &mut self.machines[at];
+                if std::mem::replace(&mut machine.trimmed, position) != position {
+                    machine.directory.drop_wal_before(position.min(machine.checked));
+                }
+            }
+            Effect::SharedLog(request) => engine::ask(self, at, request),
+            Effect::Confirmed | Effect::LinkState(..) | Effect::Subscribers(..) => {}
+        }
+    }
+
+    /// Shows the new frames of a WAL to the checks. Returns true if there are any.
+    fn check_new_frames(&mut self, at: usize) -> bool {
+        let begin = self.machines[at].checked;
+        loop {
+            let Machine { directory, checked, .. } = &mut self.machines[at];
+            let Some(entry) = directory.wal.read(*checked) else { return *checked != begin };
+            *checked = entry.next;
+            self.clients.jobs.note_results(entry.frame);
+            let (result, (id, first, last)) = (
+                self.consensus.note_applied(entry.frame),
+                (entry.frame.incarnation, entry.frame.first, entry.frame.last),
+            );
+            if result == Ok(true) {
+                self.trace(|| format!("s{at} commits {first}..={last} of {id}"));
+            }
+            self.expect(result.map(drop));
+        }
+    }
+
+    fn check_leadership(&mut self, at: usize) {
+        let Machine { site, process, .. } = &self.machines[at];
+        let site = site.as_ref().expect("the site runs");
+        match self.consensus.note_state(site, *process) {
+            Ok(None) => {}
+            Ok(Some(term)) => {
+                self.trace(|| format!("s{at} leads in term {term}"));
+                self.count("elections");
+                self.maybe_hit(at, true);
+            }
+            Err(problem) => self.expect(Err(problem)),
+        }
+    }
+
+    fn note_progress(&mut self, at: usize) {
+        self.wake_links(at);
+        if self.profile.uses_shared_log {
+            self.drive(at, Input::SharedLog(EngineReply::Room));
+        }
+    }
+
+    fn begin_sync(&mut self, at: usize) {
+        if self.machines[at].directory.begin_sync() {
+            let stall = self.machines[at].stalled_until.saturating_sub(self.now);
+            let delay = self.rng.u64(1..=self.timing.sync).max(stall);
+            self.assign(at, delay, Duty::EndSync);
+        }
+    }
+
+    fn note_synced(&mut self, at: usize) {
+        let Machine { site, directory, .. } = &mut self.machines[at];
+        let site = site.as_mut().expect("the site runs");
+        let was_awaited = site.syncs.note_progress(&directory.wal);
+        if site.take_withheld() || was_awaited || site.has_unconfirmed() {
+            self.note_progress(at);
+        }
+        self.step(at, Input::Poll);
+    }
+
+    fn save_chunk(&mut self, at: usize) {
+        if self.site(at).is_snapshotting() {
+            self.step(at, Input::SnapshotRoom);
+        }
+    }
+}
+
+impl Machine {
+    fn new(at: usize, role: Role, lead: u64) -> Self {
+        Self {
+            name: NodeName::new(&format!("s{at}")),
+            role,
+            directory: Volume::default(),
+            site: None,
+            process: 0,
+            has_power: true,
+            paused_until: 0,
+            stalled_until: 0,
+            started: 0,
+            lead,
+            checked: 0,
+            trimmed: 0,
+            incarnation: None,
+            is_behind: false,
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The invariants of the election, checked after each step of each site.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_site::{Ballot, Site};
+use quipu_store::{ELECTED, Frame, Voter, results_of};
+
+/// The history of all chains.
+#[derive(Default)]
+pub(super) struct Consensus {
+    /// The entries that some site has applied, by chain and first number.
+    committed: BTreeMap<(ReplicaId, u64), Frame>,
+    /// The requests that these entries answer.
+    answered: BTreeSet<(ReplicaId, u64)>,
+    /// The leader of each term of each chain, and its process.
+    leaders: BTreeMap<(ReplicaId, u64), (NodeName, u64)>,
+    /// The latest vote that has left each directory, and its chain.
+    votes: BTreeMap<u64, (ReplicaId, Ballot)>,
+}
+
+impl Consensus {
+    /// Notes a frame in the WAL of a site. Returns true if it is an entry that no site had applied.
+    ///
+    /// Clients see only applied frames. So if all sites apply the same entries, none shows a dropped proposal.
+    pub(super) fn note_applied(&mut self, frame: &Frame) -> Result<bool, String> {
+        let Frame { incarnation: chain, first, last, .. } = *frame;
+        if chain.node.as_str() != ELECTED {
+            return Ok(false);
+        }
+        let before = self.committed.range((chain, 0)..=(chain, last)).next_back();
+        if let Some((_, other)) = before.filter(|(_, other)| other.last >= first) {
+            return if other == frame {
+                Ok(false)
+            } else {
+                Err(format!("two decisions have the number {first}"))
+            };
+        }
+        self.committed.insert((chain, first), frame.clone());
+        match results_of(&frame.bytes).find(|(request, _)| !self.answered.insert(*request)) {
+            Some(((asker, serial), _)) => Err(format!("request {serial} of {asker} has run twice")),
+            None => Ok(true),
+        }
+    }
+
+    /// Notes a vote that is sent. Each voter has one for each term.
+    pub(super) fn note_vote(&mut self, chain: ReplicaId, voter: Voter, ballot: Ballot) -> Result<(), String> {
+        match self.votes.insert(voter.directory, (chain, ballot)) {
+            Some((same, earlier))
+                if same == chain && earlier.term == ballot.term && earlier.candidate != ballot.candidate =>
+            {
+                Err(format!("{} votes twice in term {}", voter.name, ballot.term))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Notes the state of a site. Returns its term if it has just become the leader.
+    pub(super) fn note_state(&mut self, site: &Site, process: u64) -> Result<Option<u64>, String> {
+        let (name, Some((term, is_leader))) = (site.name(), site.leadership()) else { return Ok(None) };
+        // A witness has no chain in its store.
+        let chain = site.store.homes.chain().map(|chain| chain.id);
+        if let Some((voted_in, ballot)) = self.votes.get(&site.store.directories.own())
+            && chain.is_none_or(|chain| chain == *voted_in)
+            && term < ballot.term
+        {
+            return Err(format!("{name} has forgotten its vote in term {}", ballot.term));
+        }
+        let Some(chain) = chain.filter(|_| is_leader) else { return Ok(None) };
+        match self.leaders.insert((chain, term), (name, process)) {
+            None => Ok(Some(term)),
+            Some(leader) if leader == (name, process) => Ok(None),
+            Some((other, _)) => Err(format!("term {term} has two leaders: {other} and {name}")),
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The beginning and the end of a run. Both wait until the cluster is at rest.
+
+use quipu_site::{Role, Site};
+use quipu_store::{Reply, digest};
+
+use super::clients::{QUEUES, SCRIPTED, Work};
+use super::cluster::{Action, Cluster, TICK};
+use crate::strong::{LIST, STRING, read_command, values};
+
+/// The longest time that a cluster without faults may need for one step towards its rest, in milliseconds.
+const PATIENCE: u64 = 15_000;
+
+/// The keys that all sites must end with the same content for. A lock can expire between two comparisons.
+const KEYS: [&str; 10] =
+    ["queue", "active", "set", "stream", "number", "numbers", "count", SCRIPTED, LIST, STRING];
+
+/// A state that a cluster must reach. The error says what is missing.
+type Goal = fn(&mut Cluster) -> Result<(), String>;
+
+/// Starts all sites with empty directories, and waits until they have elected a leader.
+pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
+    let sync = std::mem::replace(&mut cluster.timing.sync, 2);
+    cluster.start(0);
+    // Otherwise any site could found the cluster of a shared log.
+    reach(cluster, |cluster| ensure(cluster.is_serving(0), || "s0 founds no cluster".to_owned()))?;
+    for at in 1..cluster.machines.len() {
+        let delay = cluster.rng.u64(..TICK);
+        cluster.schedule(delay, Action::Start(at));
+    }
+    for line in ["QUIPU.CONSISTENCY xs STRONG", "XGROUP CREATE stream group 0 MKSTREAM"] {
+        ensure(cluster.call(0, line) == Reply::Status("OK".into()), || format!("{line} fails"))?;
+    }
+    cluster.commit(0);
+    reach(cluster, all_serve)?;
+    reach(cluster, |cluster| {
+        let is_elected = cluster.site(0).store.homes.chain().is_some();
+        if !is_elected && !cluster.elects {
+            cluster.operate(0, "QUIPU.HOME * AUTO");
+        }
+        ensure(is_elected, || "the home is not elected".to_owned())
+    })?;
+    reach(cluster, |cluster| has_leader(cluster).and_then(|()| are_equal(cluster)))?;
+    cluster.timing.sync = sync;
+    cluster.clients.waits.clear();
+    Ok(())
+}
+
+/// Ends all faults. The cluster must decide again and come to rest, with a content that explains all replies.
+pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.trace(|| "all faults end".to_owned());
+    cluster.nemesis.end();
+    (cluster.clients.work, cluster.timing.sync) = (&[], 2);
+    cluster.separate(&[]);
+    reach(cluster, |cluster| {
+        (0..cluster.machines.len()).for_each(|at| cluster.start(at));
+        all_serve(cluster)
+    })?;
+    cluster.clients.waits.clear();
+    reach(cluster, all_decide)?;
+    reach(cluster, |cluster| are_equal(cluster).and_then(|()| serves_blocked(cluster)))?;
+    for (at, number, _) in cluster.clients.blocked() {
+        cluster.time_out(at, number);
+    }
+    reach(cluster, |cluster| {
+        has_leader(cluster).and_then(|()| are_equal(cluster)).and_then(|()| are_idle(cluster))
+    })?;
+    check_content(cluster)
+}
+
+/// Lets time pass until a goal is reached.
+fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
+    let deadline = cluster.now + PATIENCE;
+    loop {
+        cluster.run(TICK / 2)?;
+        match goal(cluster) {
+            Ok(()) => return cluster.run(0),
+            Err(missing) if cluster.now >= deadline => {
+                let states =
+                    cluster.machines.iter().map(|machine| machine.site.as_ref().and_then(Site::election));
+                let states: Vec<_> = states.collect();
+                states
+                    .iter()
+                    .enumerate()
+                    .for_each(|(at, state)| cluster.trace(|| format!("s{at}: {state:?}")));
+                return Err(format!("without faults, {missing}"));
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+fn ensure(is_true: bool, problem: impl FnOnce() -> String) -> Result<(), String> {
+    if is_true { Ok(()) } else { Err(problem()) }
+}
+
+/// Returns the sites that have content.
+fn members(cluster: &Cluster) -> Vec<usize> {
+    (0..cluster.machines.len()).filter(|at| cluster.machines[*at].role != Role::Witness).collect()
+}
+
+fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
+    let is_up = |at: usize| cluster.is_awake(at) && !cluster.nemesis.is_stopping(at);
+    let are_up = (0..cluster.machines.len()).all(is_up);
+    ensure(are_up && cluster.serving() == members(cluster), || {
+        format!("only the sites {:?} serve", cluster.serving())
+    })
+}
+
+/// Asks for a decision at each site, until one has a reply.
+fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
+    all_serve(cluster)?;
+    let mut undecided = members(cluster);
+    undecided.retain(|at| !cluster.clients.waits.iter().any(|wait| wait.at == *at && wait.is_answered));
+    for at in &undecided {
+        if cluster.clients.unanswered().all(|(site, _)| site != *at) {
+            cluster.work(*at, Work::Script);
+        }
+    }
+    ensure(undecided.is_empty(), || format!("nothing is decided for the sites {undecided:?}"))
+}
+
+/// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
+fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
+    all_serve(cluster)?;
+    let Some(chain) = cluster.site(0).store.homes.chain().cloned() else { return Ok(()) };
+    let leader = cluster.leader().map(|at| cluster.machines[at].name).ok_or("there is no leader")?;
+    for at in 0..cluster.machines.len() {
+        let status = cluster.site(at).election();
+        let follows = status.is_some_and(|status| status.leader == Some(leader) && status.open.0 == 0);
+        ensure(follows, || format!("s{at} does not follow {leader}, or has open entries"))?;
+    }
+    let candidates = cluster.profile.roles.iter().filter(|role| **role != Role::NonVoter).count();
+    let exist = chain.voters.iter().all(|voter| {
+        cluster.find(voter.name).is_some_and(|at| {
+            cluster.machines[at].role != Role::NonVoter
+                && cluster.site(at).store.directories.own() == voter.directory
+        })
+    });
+    let is_full = chain.voters.len() == if candidates >= 5 { 5 } else { 3 };
+    ensure(exist && is_full, || format!("the voters stay {:?}", chain.voters))
+}
+
+fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
+    all_serve(cluster)?;
+    let first = cluster.site(0).store.version();
+    members(cluster).into_iter().try_for_each(|at| {
+        let version = cluster.site(at).store.version();
+        ensure(version == first, || format!("s0 stays at {first:?}, and s{at} at {version:?}"))
+    })
+}
+
+/// Checks that no client waits for an element that is there.
+fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.clients.blocked().into_iter().try_for_each(|(at, number, keys)| {
+        let is_neglected = keys.iter().any(|key| cluster.site(at).store.has(key.as_bytes()));
+        ensure(!is_neglected, || format!("nobody serves request {number} of s{at} from {keys:?}"))
+    })
+}
+
+/// Checks that nothing is left of requests and drafts, and that expired keys are purged.
+fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
+    if let Some((at, since)) = cluster.clients.unanswered().next() {
+        return Err(format!("a client of s{at} waits since {since}"));
+    }
+    members(cluster).into_iter().try_for_each(|at| {
+        let site = cluster.site(at);
+        // A recall makes a site list all its requests, also those whose clients have gone.
+        site.recall_requests();
+        let left = [
+            (site.undrained_requests().count(), "open requests"),
+            (site.waiting_clients(), "blocked clients"),
+            (site.store.watches.count_watched(), "watched keys"),
+            (site.election().map_or(0, |status| status.draft.0), "keys in its draft"),
+            (site.store.keys.expired(0, site.store.now()).len(), "expired keys"),
+        ];
+        left.into_iter()
+            .try_for_each(|(count, what)| ensure(count == 0, || format!("s{at} keeps {count} {what}")))
+    })
+}
+
+fn check_content(cluster: &mut Cluster) -> Result<(), String> {
+    for at in members(cluster) {
+        for key in KEYS {
+            let digests = [0, at].map(|at| digest(&mut cluster.site(at).store, key.as_bytes()));
+            ensure(digests[0] == digests[1], || format!("{key} differs between s0 and s{at}"))?;
+        }
+    }
+    let left = Reply::Array(QUEUES.map(|line| cluster.call(0, line)).into());
+    let alive: Vec<_> = members(cluster).into_iter().map(|at| cluster.site(at).store.id()).collect();
+    let version = cluster.site(0).store.version();
+    cluster.clients.jobs.check(&left, &version, &alive)?;
+    let [scripted, list, string, numbers] =
+        [SCRIPTED, LIST, STRING, "numbers"].map(|key| values(cluster.call(0, &read_command(key))));
+    let (number, clients) = (cluster.number(0), &cluster.clients);
+    for (key, log) in [(SCRIPTED, &scripted), (LIST, &list), (STRING, &string)] {
+        clients.logs.check(key, log)?;
+    }
+    for peeked in &clients.peeked {
+        ensure(scripted.starts_with(peeked), || {
+            format!("a site has shown {peeked:?}, but ends with {scripted:?}")
+        })?;
+    }
+    let is_complete = numbers.iter().copied().eq(1..=number) && clients.numbers.last() <= Some(&number);
+    ensure(is_complete, || format!("transactions have taken {:?}, and left {numbers:?}", clients.numbers))
+}

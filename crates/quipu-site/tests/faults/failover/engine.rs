@@ -1,0 +1,91 @@
+//! The way to the engine of the shared log and back. An isolated machine cannot reach the engine.
+
+use quipu_site::{EngineRequest, Input};
+
+use super::cluster::{Action, Cluster, TICK};
+use crate::shared_log::{Answer, SharedLog};
+
+/// The engine, and the reads that wait there for a message.
+#[derive(Default)]
+pub(super) struct Nats {
+    log: SharedLog,
+    reads: Vec<EngineAction>,
+}
+
+/// A request or an answer that is on its way.
+pub(super) struct EngineAction {
+    at: usize,
+    session: u64,
+    content: Transit,
+}
+
+enum Transit {
+    Request(EngineRequest),
+    Answer(Answer),
+}
+
+impl Nats {
+    pub(super) fn end_session(&mut self, at: usize) {
+        self.log.end_session(at);
+    }
+}
+
+/// Sends the request of a site.
+pub(super) fn ask(cluster: &mut Cluster, at: usize, request: EngineRequest) {
+    if request == EngineRequest::Begin {
+        cluster.nats.end_session(at);
+    }
+    let session = cluster.nats.log.session_of(at);
+    travel(cluster, EngineAction { at, session, content: Transit::Request(request) });
+}
+
+pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
+    let EngineAction { at, session, .. } = action;
+    let is_current = cluster.nats.log.session_of(at) == session;
+    match action.content {
+        // What a process has appended may still arrive after its end.
+        Transit::Request(request @ EngineRequest::Append(..)) => serve(cluster, at, session, request),
+        _ if !is_current => {}
+        Transit::Request(ref request) if cluster.nats.log.must_wait(request) => {
+            cluster.nats.reads.push(action);
+        }
+        Transit::Request(request) => serve(cluster, at, session, request),
+        Transit::Answer(_) if cluster.network.is_isolated(at) || !cluster.is_awake(at) => fail(cluster, at),
+        Transit::Answer(answer) => {
+            if matches!(answer, Answer::Failed) {
+                cluster.nats.end_session(at);
+            }
+            cluster.step(at, Input::SharedLog(answer.as_reply()));
+        }
+    }
+}
+
+fn serve(cluster: &mut Cluster, at: usize, session: u64, request: EngineRequest) {
+    let is_trim = matches!(request, EngineRequest::Trim(_));
+    let answer = if cluster.network.is_isolated(at) {
+        Answer::Failed
+    } else {
+        cluster.nats.log.answer(at, cluster.machines[at].name, request)
+    };
+    let has_grown = matches!(answer, Answer::Appended(_));
+    if !is_trim {
+        travel(cluster, EngineAction { at, session, content: Transit::Answer(answer) });
+    }
+    if has_grown {
+        for read in std::mem::take(&mut cluster.nats.reads) {
+            perform(cluster, read);
+        }
+    }
+}
+
+/// Ends a site's session. The site learns that when it can be reached again.
+fn fail(cluster: &mut Cluster, at: usize) {
+    cluster.nats.end_session(at);
+    let session = cluster.nats.log.session_of(at);
+    let failure = EngineAction { at, session, content: Transit::Answer(Answer::Failed) };
+    cluster.schedule(TICK, Action::Engine(failure));
+}
+
+fn travel(cluster: &mut Cluster, action: EngineAction) {
+    cluster.schedule(cluster.timing.latency, Action::Engine(action));
+}

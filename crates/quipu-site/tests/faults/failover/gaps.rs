@@ -1,0 +1,244 @@
+//! Single faults. Clients of the sites that stay connected get a reply within three seconds, and no error.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quipu_site::Role::{Voter, Witness};
+
+use super::clients::{Wait, Work};
+use super::cluster::{Cluster, TICK};
+use super::profiles::{Profile, USUAL};
+
+/// The longest wait that the product promises, in milliseconds.
+const MAX_WAIT: u64 = 3000;
+
+/// The longest time by which a failover may lengthen locks, in milliseconds.
+const MAX_CLOCK_LOSS: i64 = 1000;
+
+/// Half of each round trip, in milliseconds.
+const LATENCIES: [&[u64]; 3] = [&[1], &[40], &[100]];
+
+const WORK: &[Work] = &[Work::Push, Work::Pop, Work::BlockingPop, Work::Lock, Work::Script, Work::ReadClock];
+
+/// A fault, and the function that injects it. That gets the leader and another site with content.
+struct Scenario {
+    name: &'static str,
+    /// True if the leader must stay.
+    is_harmless: bool,
+    inject: fn(&mut Cluster, usize, usize) -> Injected,
+}
+
+/// The sites whose clients may get errors from now on.
+type Injected = Result<Vec<usize>, String>;
+
+const fn harmless(name: &'static str, inject: fn(&mut Cluster, usize, usize) -> Injected) -> Scenario {
+    Scenario { name, is_harmless: true, inject }
+}
+
+const fn harmful(name: &'static str, inject: fn(&mut Cluster, usize, usize) -> Injected) -> Scenario {
+    Scenario { name, is_harmless: false, inject }
+}
+
+const SCENARIOS: [Scenario; 17] = [
+    harmless("no fault", |_, _, _| Ok(Vec::new())),
+    harmful("the leader is killed", |cluster, leader, _| Ok(crash(cluster, &[leader], false))),
+    harmful("the leader loses power", |cluster, leader, _| Ok(crash(cluster, &[leader], true))),
+    harmful("the leader is cut off", |cluster, leader, _| {
+        cluster.separate(&[leader]);
+        Ok(vec![leader])
+    }),
+    harmful("the leader receives nothing", |cluster, leader, _| Ok(deafen(cluster, leader))),
+    harmful("the leader is suspended for 2 s", |cluster, leader, _| {
+        cluster.pause(leader, 2000);
+        Ok(vec![leader])
+    }),
+    harmful("the leader stops cleanly", |cluster, leader, _| {
+        cluster.begin_stop(leader, None);
+        Ok(Vec::new())
+    }),
+    harmful("the leader hands over", |cluster, leader, other| {
+        cluster.operate(leader, &format!("QUIPU.HOME * AUTO s{other}"));
+        Ok(Vec::new())
+    }),
+    harmless("one link of the leader is cut", |cluster, leader, other| {
+        cluster.network.cut(leader, other);
+        cluster.network.cut(other, leader);
+        // Only a voter that lacks no entry could win an election.
+        cluster.profile.interval = cluster.draw(&[cluster.profile.interval, 1000]);
+        Ok(Vec::new())
+    }),
+    harmless("a voter is cut off, and returns", |cluster, _, other| {
+        cluster.separate(&[other]);
+        cluster.run(2000)?;
+        cluster.separate(&[]);
+        Ok(vec![other])
+    }),
+    harmful("a voter that has missed a term must lead", elect_newcomer),
+    harmful("five voters: two lose power", |cluster, leader, other| {
+        Ok(crash(cluster, &[leader, other], true))
+    }),
+    harmful("five voters: one receives nothing, the leader loses power", |cluster, leader, _| {
+        // This voter lacks no entry, and wins ties.
+        let deaf = if leader == 4 { 3 } else { 4 };
+        without_decisions(cluster, |cluster| {
+            deafen(cluster, deaf);
+            cluster.run(1500)
+        })?;
+        crash(cluster, &[leader], true);
+        Ok(vec![leader, deaf])
+    }),
+    harmful("a witness: the leader loses power", |cluster, leader, other| {
+        cluster.network.cut(leader, other);
+        Ok(crash(cluster, &[leader], true))
+    }),
+    harmless("a witness: the other site loses power", |cluster, _, other| Ok(crash(cluster, &[other], true))),
+    harmless("a witness: it loses power", |cluster, _, _| Ok(crash(cluster, &[2], true))),
+    harmful("a witness: both sites lose power, the leader returns", |cluster, leader, other| {
+        crash(cluster, &[other], true);
+        cluster.timing.sync = 150;
+        cluster.run(2000)?;
+        cluster.crash(leader, true, Some(100));
+        cluster.timing.sync = 2;
+        Ok(vec![other])
+    }),
+];
+
+/// The longest wait of each run, by scenario and round trip.
+#[derive(Default)]
+pub(super) struct Table(BTreeMap<usize, BTreeMap<u64, Vec<u64>>>);
+
+/// Returns the profile of a seed. Scenarios and round trips take turns.
+pub(super) fn profile(seed: u64) -> Profile {
+    let (index, latencies) = case(seed);
+    let name = SCENARIOS[index].name;
+    let roles: &[_] = match name.split_once(':') {
+        Some(("five voters", _)) => &[Voter; 5],
+        Some(_) => &[Voter, Voter, Witness],
+        None => &[Voter; 3],
+    };
+    Profile {
+        name,
+        roles,
+        latencies,
+        timeouts: &[1000],
+        syncs: &[2],
+        skews: &[5],
+        work: WORK,
+        interval: 80,
+        ..USUAL
+    }
+}
+
+impl Table {
+    /// Injects the fault of a seed while clients work, and checks their waits.
+    pub(super) fn measure(&mut self, cluster: &mut Cluster, seed: u64) -> Result<(), String> {
+        let (index, _) = case(seed);
+        let scenario = &SCENARIOS[index];
+        cluster.begin_work();
+        cluster.work(0, Work::ReadClock);
+        let warm_up = 4 * TICK + cluster.rng.u64(..TICK);
+        cluster.run(warm_up)?;
+        let leader = cluster.leader().ok_or("the first leader has resigned")?;
+        let other = cluster.serving().into_iter().find(|at| *at != leader).ok_or("only the leader serves")?;
+        let elections = cluster.tally["elections"];
+        cluster.trace(|| format!("FAULT with the leader s{leader} and s{other}"));
+        let lost = (scenario.inject)(cluster, leader, other)?;
+        // Silent links end after five seconds, which only some runs wait for.
+        let time = cluster.draw(&[MAX_WAIT + 500, MAX_WAIT + 500, MAX_WAIT + 4000]);
+        cluster.run(time)?;
+        let longest = longest_wait(cluster, &lost)?;
+        self.0.entry(index).or_default().entry(2 * cluster.timing.latency).or_default().push(longest);
+        match cluster.clients.locks.clock_loss() {
+            _ if longest > MAX_WAIT => Err(format!("a client of a connected site waits for {longest} ms")),
+            _ if scenario.is_harmless && cluster.tally["elections"] > elections => {
+                Err("a healthy leader is deposed".to_owned())
+            }
+            millis if millis > MAX_CLOCK_LOSS => Err(format!("the clock of decisions has lost {millis} ms")),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A Markdown table with the median and the worst of the runs' longest waits, in seconds.
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "| fault | round trip 2 ms | 80 ms | 200 ms |\n|---|---|---|---|")?;
+        for (index, row) in &self.0 {
+            write!(f, "| {} |", SCENARIOS[*index].name)?;
+            for latency in LATENCIES {
+                let mut waits = row.get(&(2 * latency[0])).cloned().unwrap_or_default();
+                waits.sort_unstable();
+                match waits.get(waits.len() / 2).zip(waits.last()) {
+                    Some((median, worst)) => {
+                        write!(f, " {:.1}, {:.1} |", *median as f64 / 1e3, *worst as f64 / 1e3)?;
+                    }
+                    None => write!(f, " |")?,
+                }
+            }
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the index of a seed's scenario, and its latency.
+fn case(seed: u64) -> (usize, &'static [u64]) {
+    let seed = usize::try_from(seed).expect("a small seed");
+    (seed % SCENARIOS.len(), LATENCIES[seed % LATENCIES.len()])
+}
+
+/// Returns the longest time for which a client has waited so far, except at the `lost` sites.
+fn longest_wait(cluster: &Cluster, lost: &[usize]) -> Result<u64, String> {
+    let open = cluster.clients.unanswered().map(|(at, since)| Wait {
+        at,
+        since,
+        until: cluster.now,
+        is_answered: true,
+    });
+    let mut waits = cluster.clients.waits.iter().copied().chain(open).filter(|wait| !lost.contains(&wait.at));
+    waits.try_fold(0, |longest, Wait { at, since, until, is_answered }| {
+        let error = || format!("a client of s{at} that has asked at {since} gets an error at {until}");
+        is_answered.then_some(longest.max(until - since)).ok_or_else(error)
+    })
+}
+
+/// Ends some sites for the rest of the scenario, and returns them.
+fn crash(cluster: &mut Cluster, sites: &[usize], lose_power: bool) -> Vec<usize> {
+    for at in sites {
+        cluster.crash(*at, lose_power, None);
+    }
+    sites.to_vec()
+}
+
+/// Cuts all directions towards a site, and returns it.
+fn deafen(cluster: &mut Cluster, at: usize) -> Vec<usize> {
+    (0..cluster.machines.len()).for_each(|from| cluster.network.cut(from, at));
+    vec![at]
+}
+
+/// Waits until all decisions are committed, and lets the clients make only plain writes during `interlude`.
+fn without_decisions(
+    cluster: &mut Cluster,
+    interlude: impl FnOnce(&mut Cluster) -> Result<(), String>,
+) -> Result<(), String> {
+    cluster.clients.work = &[Work::Peek];
+    cluster.run(600)?;
+    interlude(cluster)?;
+    cluster.clients.work = WORK;
+    Ok(())
+}
+
+/// Lets a site miss a whole term. It then learns the term's entries long after their time, and can win the next
+/// election. Only the votes tell it how far the clock of decisions has come.
+fn elect_newcomer(cluster: &mut Cluster, leader: usize, newcomer: usize) -> Injected {
+    let mut lost = Vec::new();
+    without_decisions(cluster, |cluster| {
+        cluster.crash(newcomer, false, None);
+        cluster.crash(leader, false, Some(100));
+        cluster.run(4500)?;
+        lost = crash(cluster, &[cluster.leader().ok_or("two of three voters elect no leader")?], true);
+        cluster.start(newcomer);
+        Ok(())
+    })?;
+    Ok(lost)
+}

@@ -1,0 +1,91 @@
+//! The check of queues: each job has one receiver, or is still there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::{ReplicaId, VersionVector};
+use quipu_store::{Frame, Reply, results_of};
+
+use crate::clients::text;
+use crate::homes::replayed;
+
+/// The beginning of the name of a job.
+const JOB: &str = "job";
+
+#[derive(Default)]
+pub(super) struct Jobs {
+    /// The change that has added each job to a list or a set. Entries of the stream have none.
+    added: Vec<Option<(ReplicaId, u64)>>,
+    received: BTreeSet<usize>,
+    /// The requests whose results some site has applied.
+    results: BTreeSet<(ReplicaId, u64)>,
+    /// The incarnation for whose client a home has last taken each job.
+    takers: BTreeMap<usize, ReplicaId>,
+    /// The number of pops of each incarnation whose replies no client has received.
+    unanswered: BTreeMap<ReplicaId, usize>,
+}
+
+impl Jobs {
+    /// Returns the name of the job that is added next.
+    pub(super) fn next_name(&self) -> String {
+        format!("{JOB}{}", self.added.len())
+    }
+
+    pub(super) fn note_added(&mut self, change: Option<(ReplicaId, u64)>) {
+        self.added.push(change);
+    }
+
+    pub(super) fn note_pop(&mut self, incarnation: ReplicaId) {
+        *self.unanswered.entry(incarnation).or_default() += 1;
+    }
+
+    /// Notes the reply to a pop.
+    pub(super) fn receive(&mut self, incarnation: ReplicaId, reply: &Reply) -> Result<(), String> {
+        self.unanswered.entry(incarnation).and_modify(|count| *count -= 1);
+        let repeated = jobs_in(reply).into_iter().find(|job| !self.received.insert(*job));
+        repeated.map_or(Ok(()), |job| Err(format!("{JOB}{job} is handed out twice")))
+    }
+
+    /// Notes the jobs that a frame takes for the clients of other sites.
+    pub(super) fn note_results(&mut self, frame: &Frame) {
+        for ((asker, _), reply) in results_of(&frame.bytes).filter(|(id, _)| self.results.insert(*id)) {
+            self.takers.extend(jobs_in(&replayed(reply)).into_iter().map(|job| (job, asker)));
+        }
+    }
+
+    /// Checks the final state: the jobs that are left, the version of all sites, and their incarnations.
+    ///
+    /// As with Redis, a job can be lost with the reply to a client whose own site has ended. A power cut can
+    /// also take a push that no decision has seen.
+    pub(super) fn check(
+        &mut self,
+        left: &Reply,
+        version: &VersionVector,
+        alive: &[ReplicaId],
+    ) -> Result<(), String> {
+        let mut found = self.received.clone();
+        if let Some(job) = jobs_in(left).into_iter().find(|job| !found.insert(*job)) {
+            return Err(format!("{JOB}{job} exists twice"));
+        }
+        for (job, change) in self.added.iter().enumerate() {
+            let Some((pusher, number)) = *change else { continue };
+            let taker = self.takers.get(&job).filter(|taker| !alive.contains(taker));
+            let excuse = |taker: &ReplicaId| {
+                self.unanswered.get_mut(taker).filter(|count| **count > 0).map(|count| *count -= 1).is_some()
+            };
+            match (version.of(pusher) >= number, found.contains(&job)) {
+                (true, false) if !taker.is_some_and(excuse) => return Err(format!("{JOB}{job} is lost")),
+                (false, true) => return Err(format!("{JOB}{job} was handed out, but its push is lost")),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the numbers of the jobs that a reply names.
+fn jobs_in(reply: &Reply) -> Vec<usize> {
+    match reply {
+        Reply::Array(parts) => parts.iter().flat_map(jobs_in).collect(),
+        _ => text(reply.clone()).and_then(|name| name.strip_prefix(JOB)?.parse().ok()).into_iter().collect(),
+    }
+}

@@ -1,0 +1,92 @@
+//! The checks of a lock and of the clock by which it expires. All times are the world's, in milliseconds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The time by which a lock can end too early in a run, because the clock of a home catches up.
+const DRIFT: u64 = 15;
+
+#[derive(Default)]
+pub(super) struct Locks {
+    /// The TTL that each client asks for.
+    ttls: Vec<u64>,
+    /// The time until which each holder relies on the lock.
+    holders: BTreeMap<usize, u64>,
+    released: BTreeSet<usize>,
+    /// The fencing tokens, each with the time at which its holder received it.
+    tokens: Vec<(u64, i64)>,
+    readings: Vec<ClockReading>,
+}
+
+/// The bounds of the time by which the clock of decisions was behind the world's, and when they were known.
+struct ClockReading {
+    at: u64,
+    least: i64,
+    most: i64,
+}
+
+impl Locks {
+    /// Returns the number of a new client.
+    pub(super) fn add_client(&mut self, ttl: u64) -> usize {
+        self.ttls.push(ttl);
+        self.ttls.len() - 1
+    }
+
+    /// Returns the latest holder and its TTL.
+    pub(super) fn holder(&self) -> Option<(usize, u64)> {
+        self.holders.keys().next_back().map(|client| (*client, self.ttls[*client]))
+    }
+
+    /// Notes that a client no longer relies on the lock.
+    pub(super) fn release(&mut self, client: usize) {
+        self.holders.remove(&client);
+        self.released.insert(client);
+    }
+
+    /// Notes that a client has got or extended the lock, with a command from the time `since`.
+    pub(super) fn hold(&mut self, client: usize, since: u64, now: u64) -> Result<(), String> {
+        let until = (since + self.ttls[client]).saturating_sub(DRIFT);
+        if until <= now || self.released.contains(&client) {
+            return Ok(());
+        }
+        self.holders.retain(|_, until| *until > now);
+        if let Some((other, until)) = self.holders.iter().find(|(other, _)| **other != client) {
+            return Err(format!("the lock has two holders: {client}, and {other} until {until}"));
+        }
+        let latest = self.holders.entry(client).or_default();
+        *latest = until.max(*latest);
+        Ok(())
+    }
+
+    /// Checks that a holder's token is new, and higher than all that were received before it asked.
+    pub(super) fn note_token(&mut self, token: i64, since: u64, now: u64) -> Result<(), String> {
+        if let Some((_, earlier)) =
+            self.tokens.iter().find(|(at, other)| *other == token || *at < since && *other > token)
+        {
+            return Err(format!("the fencing token {token} follows {earlier}"));
+        }
+        self.tokens.push((now, token));
+        Ok(())
+    }
+
+    /// Checks that the clock of decisions, which has shown `time`, never gains on the world's. If it did, a
+    /// lock could end while its holder relies on it.
+    pub(super) fn note_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
+        let behind = |moment: u64| moment.cast_signed() - time;
+        let reading = ClockReading { at: now, least: behind(since), most: behind(now) };
+        let earlier = self.readings.iter().filter(|earlier| earlier.at < since);
+        let gain = earlier.map(|earlier| earlier.least - reading.most).max().unwrap_or(0);
+        self.readings.push(reading);
+        if gain > DRIFT.cast_signed() {
+            Err(format!("the clock of decisions has gained {gain} ms"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the time that the clock of decisions has certainly lost. Locks last that much longer.
+    pub(super) fn clock_loss(&self) -> i64 {
+        let most = self.readings.iter().map(|reading| reading.most).min();
+        most.zip(self.readings.iter().map(|reading| reading.least).max())
+            .map_or(0, |(most, least)| least - most)
+    }
+}

@@ -1,0 +1,114 @@
+//! The fault search for an elected home.
+//!
+//! Elections depend on timeouts, so this world has an agenda of timed actions: messages and syncs take time,
+//! and sites tick and offer room to their links as `quipu serve` does. A run depends only on its seed.
+//!
+//! - `profiles.rs`: the classes of runs. `cluster.rs`: the agenda, and the sites on their machines.
+//! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.
+//! - `consensus.rs`, `jobs.rs`, `locks.rs`: the checks during a run. `ending.rs`: those after it.
+//! - `gaps.rs`: single faults, and how long clients wait after them.
+//! - `traps.rs`: sequences of faults that chance rarely finds.
+
+#![expect(clippy::print_stdout, reason = "a long search reports its coverage and its waits")]
+
+mod clients;
+mod cluster;
+mod consensus;
+mod ending;
+mod engine;
+mod gaps;
+mod jobs;
+mod links;
+mod locks;
+mod nemesis;
+mod profiles;
+mod traps;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use cluster::Cluster;
+use profiles::Profile;
+
+/// The number of seeds in an ordinary run of a class.
+const SEEDS: u64 = 28;
+
+/// The time for which faults happen in a run, in milliseconds.
+const FAULTY_TIME: u64 = 4000;
+
+/// The number of events that are shown before a failure. `QUIPU_SEED` prints all of them.
+const SHOWN_EVENTS: usize = 60;
+
+/// The numbers of notable events, which show that runs reach the situations they are for.
+type Tally = BTreeMap<&'static str, u64>;
+
+#[test]
+fn three_voters() {
+    search_profiles("three_voters", &profiles::THREE_VOTERS);
+}
+
+#[test]
+fn other_voters() {
+    search_profiles("other_voters", &profiles::OTHER_VOTERS);
+}
+
+#[test]
+fn switches() {
+    search_profiles("switches", &profiles::SWITCHES);
+}
+
+#[test]
+fn single_faults() {
+    let mut table = gaps::Table::default();
+    search("single_faults", gaps::profile, |cluster, seed| table.measure(cluster, seed));
+    println!("{table}");
+}
+
+/// Runs random faults. The profiles take turns.
+fn search_profiles(class: &str, profiles: &[Profile]) {
+    let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
+    search(class, profile, |cluster, _| {
+        cluster.profile.trap.map_or(Ok(()), |trap| traps::set(cluster, trap))?;
+        cluster.begin_work();
+        cluster.begin_faults();
+        cluster.run(FAULTY_TIME)
+    });
+}
+
+/// Runs the seeds of a class. `play` is the part between the founding of the cluster and the final checks.
+fn search(
+    class: &str,
+    profile: impl Fn(u64) -> Profile,
+    mut play: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
+) {
+    let mut run = |seed, is_traced| {
+        let mut cluster = Cluster::new(profile(seed), seed, is_traced);
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            ending::found(&mut cluster)?;
+            play(&mut cluster, seed)?;
+            ending::check(&mut cluster)
+        }));
+        (result.unwrap_or_else(|_| Err("a panic".to_owned())), cluster)
+    };
+    let (mut tally, mut failed) = (Tally::new(), Vec::new());
+    for seed in crate::seeds(SEEDS) {
+        let (result, cluster) = run(seed, crate::setting("QUIPU_SEED").is_some());
+        cluster.events.iter().flatten().for_each(|event| println!("{event}"));
+        cluster.tally.iter().for_each(|(name, count)| *tally.entry(name).or_default() += count);
+        failed.extend(
+            result.err().map(|problem| (seed, format!("seed {seed} ({}): {problem}", cluster.profile.name))),
+        );
+    }
+    println!("{class}: {tally:?}");
+    let Some((seed, _)) = failed.first() else { return };
+    let events = run(*seed, true).1.events.unwrap_or_default();
+    let problems: Vec<&str> = failed.iter().map(|(_, problem)| problem.as_str()).collect();
+    panic!(
+        "{}\n{}\n{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults \
+         failover::{class}",
+        events[events.len().saturating_sub(SHOWN_EVENTS)..].join("\n"),
+        problems.join("\n"),
+        failed.len(),
+        crate::seeds(SEEDS).count(),
+    );
+}

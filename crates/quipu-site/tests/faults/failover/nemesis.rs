@@ -1,0 +1,306 @@
+//! The faults of machines and networks, and the operator's actions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_site::{Role, Wal as _};
+use quipu_store::{ELECTED, Voter};
+
+use super::cluster::{Action, Cluster, Duty, Volume};
+
+/// The longest time for which a clean stop waits for results, and then for its peers, in milliseconds.
+const STOP_TIMEOUT: u64 = 2000;
+
+/// Something that happens to one site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Kill,
+    /// The machine loses any part of what was not synced, and closes no connection.
+    PowerCut,
+    /// All machines lose power.
+    Blackout,
+    /// The process is suspended for a while.
+    Pause,
+    /// The disk completes no sync for a while.
+    Stall,
+    /// No disk completes a sync for a while.
+    StallAll,
+    /// The way to one other site is cut, in one direction or both.
+    Cut,
+    Isolate,
+    /// The site and one other are cut off from the rest.
+    Pair,
+    /// The sites fall into two halves.
+    Split,
+    Heal,
+    /// One connection ends.
+    Reset,
+    /// The site's frames are late, while its heartbeats and requests are not.
+    Congest,
+    Backup,
+    /// The site starts from its backup.
+    Restore,
+    /// The site starts with an empty directory.
+    Wipe,
+    /// The site is killed, and another one forgets it. It returns later.
+    Forget,
+    /// The site forgets one that is down.
+    ForgetAbsent,
+    /// The operator stops the site cleanly.
+    Stop,
+    /// The operator asks for another leader.
+    HandOver,
+    /// The operator changes between a fixed and an elected home: for all keys, or for the strong ones.
+    Switch,
+    SwitchPrefix,
+}
+
+#[derive(Default)]
+pub(super) struct Nemesis {
+    is_active: bool,
+    backups: BTreeMap<usize, Volume>,
+    /// The numbers of the directories that can no longer vote.
+    lost: BTreeSet<u64>,
+    /// The lists of voters that sites had when they went down.
+    dormant: BTreeSet<Vec<Voter>>,
+    /// The number of each machine's directory when it last went down.
+    directories: BTreeMap<usize, u64>,
+    forgotten: usize,
+    stops: BTreeMap<usize, CleanStop>,
+}
+
+/// The progress of a clean stop.
+#[derive(Clone, Copy)]
+struct CleanStop {
+    /// The time at which the present phase ends in any case.
+    deadline: u64,
+    /// The end of the WAL after the hand-over. It is `None` while requests are drained.
+    handed_over: Option<u64>,
+    downtime: Option<u64>,
+}
+
+impl Nemesis {
+    pub(super) const fn is_active(&self) -> bool {
+        self.is_active
+    }
+
+    pub(super) fn is_stopping(&self, at: usize) -> bool {
+        self.stops.contains_key(&at)
+    }
+
+    pub(super) const fn end(&mut self) {
+        self.is_active = false;
+    }
+}
+
+impl Cluster {
+    pub(super) fn begin_faults(&mut self) {
+        self.nemesis.is_active = true;
+        self.schedule(300, Action::NextFault);
+    }
+
+    pub(super) fn next_fault(&mut self) {
+        if self.nemesis.is_active {
+            let pause = self.rng.u64(self.profile.pause.0..=self.profile.pause.1);
+            self.schedule(pause, Action::NextFault);
+            let any = self.rng.usize(..self.machines.len());
+            let at = self.leader().filter(|_| self.rng.u8(..10) < 6).unwrap_or(any);
+            let fault = self.draw(self.profile.faults);
+            self.strike_if_faulty(fault, at);
+        }
+    }
+
+    /// May schedule a fault for a site that has just won an election, or voted in one.
+    pub(super) fn maybe_hit(&mut self, at: usize, has_won: bool) {
+        let (faults, chance) = self.profile.hits;
+        if self.nemesis.is_active && self.rng.u8(..100) < chance {
+            let fault = self.draw(faults);
+            let longest = self.draw(&[1, 4 * self.timing.latency + self.timing.sync]);
+            let delay = self.rng.u64(..=longest);
+            if has_won || matches!(fault, Fault::Kill | Fault::PowerCut) {
+                self.schedule(delay, Action::Strike(fault, at));
+            }
+        }
+    }
+
+    pub(super) fn strike_if_faulty(&mut self, fault: Fault, at: usize) {
+        if self.nemesis.is_active && self.is_awake(at) {
+            self.trace(|| format!("FAULT {fault:?} at s{at}"));
+            self.count("faults");
+            self.strike(fault, at);
+        }
+    }
+
+    /// Ends the process of a site, and starts it again after `downtime` milliseconds.
+    pub(super) fn crash(&mut self, at: usize, loses_power: bool, downtime: Option<u64>) {
+        let Some(site) = &self.machines[at].site else { return };
+        self.nemesis.dormant.extend(site.election().map(|status| status.voters));
+        self.nemesis.directories.insert(at, site.store.directories.own());
+        self.nemesis.stops.remove(&at);
+        self.machines[at].has_power = !loses_power;
+        self.end_process(at);
+        if loses_power {
+            self.machines[at].directory.cut_power(&mut self.rng);
+        }
+        if let Some(downtime) = downtime {
+            self.schedule(downtime, Action::Start(at));
+        }
+    }
+
+    pub(super) fn pause(&mut self, at: usize, millis: u64) {
+        self.machines[at].paused_until = self.now + millis;
+        self.assign(at, millis, Duty::Resume);
+    }
+
+    /// Begins a clean stop, after which the site stays down for `downtime` milliseconds.
+    pub(super) fn begin_stop(&mut self, at: usize, downtime: Option<u64>) {
+        if !self.nemesis.is_stopping(at) {
+            let stop = CleanStop { deadline: self.now + STOP_TIMEOUT, handed_over: None, downtime };
+            self.nemesis.stops.insert(at, stop);
+            self.site(at).recall_requests();
+            self.wake_links(at);
+            self.commit(at);
+        }
+    }
+
+    /// Goes on with a clean stop: the site drains its requests, hands over, and waits for its peers.
+    pub(super) fn continue_stop(&mut self, at: usize) {
+        let Some(stop) = self.nemesis.stops.get(&at).copied() else { return };
+        let (is_late, now) = (self.now >= stop.deadline, self.clocks(at));
+        let site = self.site(at);
+        match stop.handed_over {
+            None if is_late || site.undrained_requests().next().is_none() => {
+                if !site.leadership().is_some_and(|(_, is_leader)| is_leader) {
+                    site.close_to_requests();
+                }
+                let successor = site.hand_over(now).or_else(|| self.transfer_leadership(at));
+                self.trace(|| format!("s{at} hands over to {successor:?}"));
+                self.commit(at);
+                let handed_over = Some(self.machines[at].directory.wal.end());
+                self.nemesis
+                    .stops
+                    .insert(at, CleanStop { deadline: self.now + STOP_TIMEOUT, handed_over, ..stop });
+            }
+            Some(end) => {
+                let is_known = site.peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end);
+                if is_late || is_known && self.leader() != Some(at) {
+                    self.trace(|| format!("s{at} has stopped"));
+                    self.machines[at].directory.sync();
+                    self.crash(at, false, stop.downtime);
+                }
+            }
+            None => {}
+        }
+    }
+
+    pub(super) fn strike(&mut self, fault: Fault, at: usize) {
+        let count = self.machines.len();
+        let other = (at + self.rng.usize(1..count)) % count;
+        let longest = self.draw(self.profile.downtimes);
+        let downtime = self.rng.u64(1..=longest);
+        match fault {
+            Fault::Kill | Fault::PowerCut => self.crash(at, fault == Fault::PowerCut, Some(downtime)),
+            Fault::Blackout => (0..count).for_each(|at| {
+                let downtime = self.rng.u64(1..500);
+                self.crash(at, true, Some(downtime));
+            }),
+            Fault::Pause => self.pause(at, downtime),
+            Fault::Stall => self.machines[at].stalled_until = self.now + self.rng.u64(..2000),
+            Fault::StallAll => {
+                let end = self.now + self.rng.u64(..2000);
+                self.machines.iter_mut().for_each(|machine| machine.stalled_until = end);
+            }
+            Fault::Cut => {
+                let directions = [(at, other), (other, at)];
+                let count = self.rng.usize(1..=2);
+                for (from, to) in self.rng.choose_multiple(directions, count) {
+                    self.trace(|| format!("nothing gets from s{from} to s{to}"));
+                    self.network.cut(from, to);
+                }
+            }
+            Fault::Isolate => self.separate(&[at]),
+            Fault::Pair => self.separate(&[at, other]),
+            Fault::Split => {
+                let half = self.rng.choose_multiple(0..count, count / 2);
+                self.separate(&half);
+            }
+            Fault::Heal => self.separate(&[]),
+            Fault::Reset => self.unlink(at, other),
+            Fault::Congest => self.network.congest(at, self.now + self.rng.u64(..1500)),
+            Fault::Backup => {
+                let backup = self.machines[at].directory.copy();
+                self.nemesis.backups.insert(at, backup);
+            }
+            Fault::Restore | Fault::Wipe => self.replace_directory(at, fault == Fault::Restore, downtime),
+            Fault::Forget => {
+                self.crash(at, false, Some(500 + downtime));
+                self.schedule(3 * self.timing.latency, Action::Strike(Fault::ForgetAbsent, other));
+            }
+            Fault::ForgetAbsent => self.forget_absent(at),
+            Fault::Stop => self.begin_stop(at, Some(downtime)),
+            Fault::HandOver | Fault::Switch | Fault::SwitchPrefix => self.move_home(fault),
+        }
+    }
+
+    /// Starts a site from its backup or with an empty directory, unless that could lose decisions.
+    fn replace_directory(&mut self, at: usize, restores: bool, downtime: u64) {
+        // While the other site is away, a witness lets decisions rest on one disk.
+        let may_have_only_copy =
+            self.machines[at].role != Role::Witness && self.profile.roles.contains(&Role::Witness);
+        let number = self.site(at).store.directories.own();
+        if restores && !self.nemesis.backups.contains_key(&at) {
+            return self.strike(Fault::Backup, at);
+        }
+        if !may_have_only_copy && self.can_lose(number) {
+            self.trace(|| format!("s{at} loses the directory {number}"));
+            self.count("lost directories");
+            self.nemesis.lost.insert(number);
+            self.crash(at, true, Some(downtime));
+            let backup = self.nemesis.backups.get(&at).filter(|_| restores);
+            self.machines[at].directory = backup.map(Volume::copy).unwrap_or_default();
+        }
+    }
+
+    /// Lets a site forget one that is down, if three sites and a majority of the voters remain.
+    fn forget_absent(&mut self, at: usize) {
+        let Some(absent) = self.machines.iter().position(|machine| machine.site.is_none()) else { return };
+        let (name, number) = (self.machines[absent].name, self.nemesis.directories[&absent]);
+        if self.is_serving(at)
+            && self.nemesis.forgotten + 3 < self.machines.len()
+            && self.can_lose(number)
+            && self.site(at).forget(name.as_str()) == Ok(true)
+        {
+            self.trace(|| format!("s{at} forgets {name}"));
+            self.count("forgotten sites");
+            self.nemesis.forgotten += 1;
+            self.nemesis.lost.insert(number);
+            self.commit(at);
+        }
+    }
+
+    /// Returns true if each list of voters that can still count keeps a majority without one more directory.
+    fn can_lose(&mut self, number: u64) -> bool {
+        let sites = || self.machines.iter().filter_map(|machine| machine.site.as_ref());
+        if sites().count() == self.machines.len() {
+            self.nemesis.dormant.clear();
+        }
+        let proposed = sites().filter_map(|site| Some(site.election()?.voters));
+        let committed = sites().filter_map(|site| Some(site.store.homes.chain()?.voters.clone()));
+        let is_left =
+            |voter: &&Voter| voter.directory != number && !self.nemesis.lost.contains(&voter.directory);
+        let mut lists = proposed.chain(committed).chain(self.nemesis.dormant.iter().cloned());
+        lists.all(|voters| voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len())
+    }
+
+    fn move_home(&mut self, fault: Fault) {
+        let Some(at) = self.rng.choice(self.serving()) else { return };
+        let site = format!("s{}", self.rng.usize(..self.machines.len()));
+        let is_elected = self.site(at).store.homes.home_of(b"").is_some_and(|(_, home)| home.site == ELECTED);
+        let arguments = match fault {
+            Fault::SwitchPrefix => format!("xs: {}", self.draw(&["AUTO", "REMOVE", &site])),
+            Fault::Switch if is_elected => format!("* {site}"),
+            Fault::Switch => "* AUTO".to_owned(),
+            _ => format!("* AUTO {site}"),
+        };
+        self.operate(at, &format!("QUIPU.HOME {arguments}"));
+    }
+}

@@ -1,0 +1,199 @@
+//! Sequences of faults that chance rarely finds. Each leads to the situation for which Raft has one of its rules.
+//!
+//! A trap checks nothing itself. It gives up if a run takes another course, and random faults follow in any case.
+
+use quipu_site::{ElectionStatus, Site};
+
+use super::clients::Work;
+use super::cluster::{Cluster, TICK};
+use super::nemesis::Fault;
+
+/// A sequence of faults. It gets the leader.
+pub(super) type Trap = fn(&mut Cluster, usize) -> Result<(), Interruption>;
+
+/// The longest time for which a trap waits for its next step, in milliseconds.
+const PATIENCE: u64 = 5000;
+
+/// The reason for which a trap ends early.
+pub(super) enum Interruption {
+    Violation(String),
+    OtherCourse,
+}
+
+impl From<String> for Interruption {
+    fn from(problem: String) -> Self {
+        Self::Violation(problem)
+    }
+}
+
+/// Runs a trap, lets each side of its last partition elect a leader if it can, and heals the network.
+pub(super) fn set(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
+    let leader = cluster.leader().ok_or("the first leader has resigned")?;
+    match trap(cluster, leader) {
+        Ok(()) => cluster.count("completed traps"),
+        Err(Interruption::OtherCourse) => cluster.count("abandoned traps"),
+        Err(Interruption::Violation(problem)) => return Err(problem),
+    }
+    cluster.run(3 * cluster.timing.timeout)?;
+    cluster.separate(&[]);
+    Ok(())
+}
+
+/// The leader is cut off when only it knows of a commit. One of the others lacks the entry, and may stand first.
+pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    let [follower, stale] = others(cluster, &[leader])?;
+    cluster.network.cut(leader, stale);
+    cluster.work(leader, Work::Script);
+    await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
+    cluster.network.cut(leader, follower);
+    cluster.run(TICK)?;
+    cluster.separate(&[leader]);
+    Ok(())
+}
+
+/// An entry reaches a follower before a write in its causal past, which a power cut then takes from the others.
+pub(super) fn lost_past(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    let [follower, writer] = others(cluster, &[leader])?;
+    cluster.network.cut(writer, follower);
+    for at in [leader, writer] {
+        cluster.machines[at].stalled_until = cluster.now + 2 * TICK;
+    }
+    for (at, work) in [(writer, Work::Push), (leader, Work::Script)] {
+        cluster.work(at, work);
+        cluster.run(TICK / 2)?;
+    }
+    for at in [leader, writer] {
+        cluster.unlink(follower, at);
+        cluster.crash(at, true, Some(TICK));
+    }
+    cluster.separate(&[]);
+    Ok(())
+}
+
+/// An entry reaches a majority in a later term, and is then replaced (figure 8 of the Raft paper).
+pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(), Interruption> {
+    cluster.separate(&[first]);
+    // These entries fill several messages, so that a follower can get some without that of a later term.
+    (0..20).for_each(|_| cluster.work(first, Work::Script));
+    let rival = await_leader(cluster, first)?;
+    let [follower] = others(cluster, &[first, rival])?;
+    cluster.separate(&[rival]);
+    await_state(cluster, |cluster| status(cluster, first).term > status(cluster, rival).term)?;
+    // The first entry of the new term does not reach the disk.
+    cluster.machines[first].stalled_until = cluster.now + PATIENCE;
+    await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
+    cluster.network.cut(first, follower);
+    cluster.network.cut(follower, first);
+    cluster.run(TICK)?;
+    cluster.unlink(rival, first);
+    cluster.crash(first, true, Some(1));
+    cluster.machines[first].stalled_until = 0;
+    cluster.separate(&[follower]);
+    Ok(())
+}
+
+/// A lock is extended just before its end, and slow disks keep that entry open for long after it.
+pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    let ttl = 1500;
+    cluster.set_time(leader);
+    let client = cluster.clients.locks.add_client(ttl);
+    // A site purges its own expired keys at once. With those of decisions, it waits for two seconds.
+    cluster.write(leader, &format!("SET lock {client} PX {ttl}"));
+    cluster.clients.locks.hold(client, cluster.now, cluster.now)?;
+    cluster.run(ttl - 2 * TICK)?;
+    let end = cluster.now + ttl - 2 * TICK;
+    cluster.machines.iter_mut().for_each(|machine| machine.stalled_until = end);
+    cluster.work(leader, Work::Extend);
+    cluster.run(ttl - 2 * TICK)?;
+    cluster.work(leader, Work::Lock);
+    Ok(())
+}
+
+/// One of the two voters that have an entry is restored from a backup, and meets the one that lacks it.
+pub(super) fn restored_voter(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    let [restored, stale] = others(cluster, &[leader])?;
+    cluster.strike(Fault::Backup, restored);
+    cluster.separate(&[stale]);
+    cluster.work(leader, Work::Script);
+    cluster.run(2 * TICK)?;
+    cluster.unlink(stale, restored);
+    cluster.strike(Fault::Restore, restored);
+    cluster.separate(&[leader]);
+    Ok(cluster.run(2000)?)
+}
+
+/// A voter stays away until the leader begins to replace it, and the leader is then cut off.
+pub(super) fn absent_voter(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    let voter =
+        status(cluster, leader).voters.into_iter().rfind(|voter| cluster.find(voter.name) != Some(leader));
+    let absent = voter.and_then(|voter| cluster.find(voter.name)).ok_or(Interruption::OtherCourse)?;
+    let timeout = cluster.timing.timeout;
+    let downtime = cluster.rng.u64(60 * timeout..70 * timeout);
+    cluster.crash(absent, true, Some(downtime));
+    cluster.run(58 * timeout)?;
+    await_state(cluster, |cluster| status(cluster, leader).voters.len() == 2)?;
+    let delay = cluster.rng.u64(..2 * TICK);
+    cluster.run(delay)?;
+    cluster.separate(&[leader]);
+    Ok(())
+}
+
+/// A leader in a minority of five voters has reasons to remove two of the majority.
+pub(super) fn two_removals(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
+    await_voters(cluster)?;
+    let [partner, _, fourth, fifth] = others(cluster, &[leader])?;
+    cluster.separate(&[leader, partner]);
+    forget(cluster, leader, fourth)?;
+    forget(cluster, leader, fifth)
+}
+
+/// A leader of four voters adds a fifth, and its successor, which does not know that, removes one.
+pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), Interruption> {
+    await_voters(cluster)?;
+    let [_, _, _, added] = others(cluster, &[first])?;
+    cluster.strike(Fault::Wipe, added);
+    for count in [4, 5] {
+        await_state(cluster, |cluster| status(cluster, first).voters.len() == count)?;
+    }
+    cluster.separate(&[first, added]);
+    let second = await_leader(cluster, first)?;
+    let [partner, _] = others(cluster, &[first, added, second])?;
+    cluster.separate(&[second, partner]);
+    forget(cluster, second, first)
+}
+
+fn await_state(cluster: &mut Cluster, is_reached: impl Fn(&Cluster) -> bool) -> Result<(), Interruption> {
+    cluster.run_until(PATIENCE, &is_reached)?.then_some(()).ok_or(Interruption::OtherCourse)
+}
+
+/// Returns the successor of a leader, before any of its messages has arrived.
+fn await_leader(cluster: &mut Cluster, previous: usize) -> Result<usize, Interruption> {
+    await_state(cluster, |cluster| cluster.leader().is_some_and(|leader| leader != previous))?;
+    cluster.leader().ok_or(Interruption::OtherCourse)
+}
+
+/// Waits until all sites are voters, and have had the time to commit that.
+fn await_voters(cluster: &mut Cluster) -> Result<(), Interruption> {
+    let count = cluster.machines.len();
+    await_state(cluster, |cluster| (0..count).all(|at| status(cluster, at).voters.len() == count))?;
+    Ok(cluster.run(TICK)?)
+}
+
+fn others<const N: usize>(cluster: &Cluster, known: &[usize]) -> Result<[usize; N], Interruption> {
+    let others: Vec<usize> = (0..cluster.machines.len()).filter(|at| !known.contains(at)).collect();
+    others.try_into().map_err(|_| Interruption::OtherCourse)
+}
+
+fn status(cluster: &Cluster, at: usize) -> ElectionStatus {
+    cluster.machines[at].site.as_ref().and_then(Site::election).unwrap_or_default()
+}
+
+/// Lets a site forget one that is beyond a partition.
+fn forget(cluster: &mut Cluster, at: usize, absent: usize) -> Result<(), Interruption> {
+    let name = cluster.machines[absent].name;
+    cluster.unlink(at, absent);
+    cluster.trace(|| format!("s{at} forgets {name}"));
+    let is_forgotten = cluster.site(at).forget(name.as_str()) == Ok(true);
+    cluster.commit(at);
+    if is_forgotten { Ok(()) } else { Err(Interruption::OtherCourse) }
+}
