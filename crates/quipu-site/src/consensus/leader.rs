@@ -56,7 +56,7 @@ impl Raft {
         }
     }
 
-    /// Resigns, and stands at once for a term whose clock has at least this lag. A term's lag must never grow.
+    /// Resigns, and stands at once for a term with at least this lag. The lag of a term must never grow.
     pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
         self.resign(host);
         self.campaign(host);

@@ -187,8 +187,8 @@ impl Leader {
 
     /// Takes the homes that fixed ones have handed over. Fails with a move whose clock is behind the draft's.
     ///
-    /// Nothing is decided until that clock has caught up, or locks would end early. The move stays unconfirmed
-    /// meanwhile, so that a successor waits too.
+    /// Nothing is decided until that clock has caught up, or locks would end early. The move stays
+    /// unconfirmed meanwhile, so that a successor waits too.
     fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Result<(), Handover> {
         let (name, now) = (host.cx.name(), host.cx.now);
         let mut earlier = host.state.handover.take();
@@ -242,8 +242,8 @@ impl Leader {
     fn leave(&mut self, mut voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);
-        // The draft's clock stands still while it is ahead. Voters would take such a time for that of a running
-        // clock, and the next leader would end locks early.
+        // The draft's clock stands still while it is ahead. Voters would take such a time for that of a
+        // running clock, and the next leader would end locks early.
         let time = self.draft.now().min(self.running_time(host.cx.now));
         let proposed = raft.position().index;
         let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();

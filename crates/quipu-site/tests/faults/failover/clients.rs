@@ -221,7 +221,7 @@ impl Cluster {
         self.submit(at, Purpose::Operate, &[line]);
     }
 
-    /// Ends the time of a client that waits for an element. If the home may have taken one, it awaits the answer.
+    /// Ends the time of a client that waits for an element. It awaits the answer if the home may have one.
     pub(super) fn time_out(&mut self, at: usize, number: u64) {
         self.trace(|| format!("s{at}: the time of {number} is over"));
         if !self.site(at).end_waiting(number) {
@@ -348,8 +348,9 @@ impl Cluster {
                 }
             }
             (Work::Look, _) => {
-                let is_shown = |request: &&Request| matches!(request.purpose, Purpose::Lock(client) if Some(client) == shown);
-                if let Some((client, request)) = shown.zip(self.clients.open.values().find(is_shown)) {
+                let Some(client) = shown else { return };
+                let is_shown = |open: &&Request| matches!(open.purpose, Purpose::Lock(own) if own == client);
+                if let Some(request) = self.clients.open.values().find(is_shown) {
                     let result = self.clients.locks.hold(client, request.since, self.now);
                     self.expect(result);
                 }

@@ -22,7 +22,7 @@ pub(super) struct Consensus {
 impl Consensus {
     /// Notes a frame in the WAL of a site. Returns true if it is an entry that no site had applied.
     ///
-    /// Clients see only applied frames. So if all sites apply the same entries, none shows a dropped proposal.
+    /// Clients see only applied frames. If all sites apply the same entries, none shows a dropped one.
     pub(super) fn note_applied(&mut self, frame: &Frame) -> Result<bool, String> {
         let Frame { incarnation: chain, first, last, .. } = *frame;
         if chain.node.as_str() != ELECTED {

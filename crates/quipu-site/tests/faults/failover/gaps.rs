@@ -228,8 +228,8 @@ fn without_decisions(
     Ok(())
 }
 
-/// Lets a site miss a whole term. It then learns the term's entries long after their time, and can win the next
-/// election. Only the votes tell it how far the clock of decisions has come.
+/// Lets a site miss a whole term. It then learns the term's entries long after their time, and can win the
+/// next election. Only the votes tell it how far the clock of decisions has come.
 fn elect_newcomer(cluster: &mut Cluster, leader: usize, newcomer: usize) -> Injected {
     let mut lost = Vec::new();
     without_decisions(cluster, |cluster| {

@@ -1,7 +1,8 @@
 //! The connections between sites. As with TCP, a connection loses nothing until it ends.
 //!
-//! A cut direction holds its packets back. Each end notices by itself that the connection is over: by a closing
-//! packet, or after five silent seconds. Within a connection, only messages of one class keep their order.
+//! A cut direction holds its packets back. Each end notices by itself that the connection is over: by a
+//! closing packet, or after five silent seconds. Within a connection, only messages of one class keep their
+//! order.
 
 use std::collections::VecDeque;
 

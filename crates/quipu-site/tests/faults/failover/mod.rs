@@ -104,8 +104,8 @@ fn search(
     let events = run(*seed, true).1.events.unwrap_or_default();
     let problems: Vec<&str> = failed.iter().map(|(_, problem)| problem.as_str()).collect();
     panic!(
-        "{}\n{}\n{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults \
-         failover::{class}",
+        "{}\n{}\n{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site \
+         --test faults failover::{class}",
         events[events.len().saturating_sub(SHOWN_EVENTS)..].join("\n"),
         problems.join("\n"),
         failed.len(),

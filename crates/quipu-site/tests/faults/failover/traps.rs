@@ -1,6 +1,6 @@
-//! Sequences of faults that chance rarely finds. Each leads to the situation for which Raft has one of its rules.
+//! Sequences of faults that chance rarely finds. Each leads to the situation for which a rule exists.
 //!
-//! A trap checks nothing itself. It gives up if a run takes another course, and random faults follow in any case.
+//! A trap checks nothing itself. It gives up if a run takes another course. Random faults follow it.
 
 use quipu_site::{ElectionStatus, Site};
 
@@ -39,7 +39,7 @@ pub(super) fn set(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
     Ok(())
 }
 
-/// The leader is cut off when only it knows of a commit. One of the others lacks the entry, and may stand first.
+/// The leader is cut off when only it knows of a commit. Another voter lacks the entry, and may stand first.
 pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [follower, stale] = others(cluster, &[leader])?;
     cluster.network.cut(leader, stale);
@@ -51,7 +51,7 @@ pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<()
     Ok(())
 }
 
-/// An entry reaches a follower before a write in its causal past, which a power cut then takes from the others.
+/// An entry reaches a follower before a write in its past, which a power cut then takes from the others.
 pub(super) fn lost_past(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [follower, writer] = others(cluster, &[leader])?;
     cluster.network.cut(writer, follower);
