@@ -231,7 +231,10 @@ fn cells(results: &[Results]) -> Result<Vec<String>, String> {
 fn range(values: &[Measured]) -> String {
     match values.iter().min().zip(values.iter().max()) {
         Some(((_, lowest), (_, highest))) if lowest == highest => lowest.clone(),
-        Some(((_, lowest), (_, highest))) => format!("{} to {highest}", lowest.trim_end_matches(" s")),
+        Some(((_, lowest), (_, highest))) => {
+            let unit = highest.find(' ').map_or("", |space| &highest[space..]);
+            format!("{} to {highest}", lowest.strip_suffix(unit).unwrap_or(lowest))
+        }
         None => String::new(),
     }
 }
@@ -308,6 +311,13 @@ mod tests {
         assert_eq!(names("sentinel kill elected").unwrap(), ["elected-kill", "sentinel-kill"]);
         assert_eq!(names("--rounds 0").unwrap_err(), "--rounds takes a number from 1 to 1000");
         assert_eq!(names("crash").unwrap_err(), "`crash` is no system, fault or option");
+    }
+
+    #[test]
+    fn a_range_names_its_unit_once() {
+        let text = |texts: [&str; 2]| range(&[(0, texts[0].to_owned()), (1, texts[1].to_owned())]);
+        assert_eq!(text(["77 stuck", "80 stuck"]), "77 to 80 stuck");
+        assert_eq!(text(["1.2 s", "no failover"]), "1.2 s to no failover");
     }
 
     #[test]
