@@ -111,6 +111,10 @@ impl Snapshots {
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
         let Some(mut snapshot) = self.incoming.remove(&name) else { return Ok(()) };
+        if self.rejoin.has_joined_since(name, peers, cx) {
+            // Loading it would interrupt the clients. The peer sends another one if its WAL is not enough.
+            return self.rejoin.refuse(name, target, peers, cx);
+        }
         let buffer = cx.replay_wal(&mut snapshot);
         if !can_replace(&snapshot, cx) && !self.rejoin.begin_merge(name, peers, cx) {
             return self.rejoin.refuse(name, target, peers, cx);

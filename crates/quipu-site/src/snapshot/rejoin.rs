@@ -70,6 +70,12 @@ impl Rejoin {
         self.links.remove(&name);
     }
 
+    /// Returns true if a peer's snapshot is for an empty site, but this one serves another's content by now.
+    pub(super) fn has_joined_since(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
+        let was_empty = self.links.get(&name).is_some_and(|link| link.is_joining);
+        was_empty && !cx.replica.is_loading() && can_merge(name, peers, cx)
+    }
+
     /// Sets the content aside if a snapshot of this site is to be merged with it. Returns false otherwise.
     pub(super) fn begin_merge(&mut self, name: NodeName, peers: &Peers, cx: &mut Cx<'_>) -> bool {
         let is_partner = self.merge_partner(peers, cx) == Some(name);
@@ -111,7 +117,7 @@ impl Rejoin {
         }
     }
 
-    /// Notes that a site's snapshot with the version `target` lacks a part of the content.
+    /// Notes that a site's snapshot with the version `target` is not used.
     ///
     /// # Errors
     /// The sites cannot merge their snapshots, so an operator must act.

@@ -1,8 +1,8 @@
 use quipu_store::Reply;
 
 use super::*;
-use crate::testing::Host;
-use crate::{Effect, Input, MemoryWal, Wal};
+use crate::testing::{Host, store};
+use crate::{Effect, Input, MemoryWal, Settings, Wal};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
 const HALVES: fn(usize, usize) -> bool = |one, other| one % 2 == other % 2;
@@ -117,4 +117,27 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
     for site in &mut cluster.sites {
         assert_eq!(site.call("GET n"), Reply::Bulk(increments.to_string().into()));
     }
+}
+
+#[test]
+fn a_site_that_has_joined_goes_on_serving_when_the_snapshot_of_a_slower_peer_arrives() {
+    let mut cluster = Cluster::new(2, 0);
+    let mut total = cluster.run(20, |_, _| true, true);
+    let mut oslo = Host::open(store("oslo", 1), Settings { cluster: None, ..Settings::new("oslo") }, 7);
+    cluster.sites.iter_mut().for_each(|site| site.connect(&mut oslo));
+    cluster.sites.push(oslo);
+    for _ in 0..10 {
+        for (from, to) in [(0, 2), (2, 0)] {
+            cluster.step(from, Input::Tick);
+            cluster.step(from, Input::Room(NAMES[to].into(), 1 << 20));
+        }
+    }
+    assert!(!cluster.sites[2].is_loading());
+    let incarnation = cluster.sites[2].store.id();
+
+    total += cluster.run(20, |_, _| true, true);
+    cluster.run(40, |_, _| true, false);
+
+    assert_eq!(cluster.sites[2].store.id(), incarnation, "the content was replaced");
+    assert_eq!(cluster.sites[2].call("GET n"), Reply::Bulk(total.to_string().into()));
 }
