@@ -170,14 +170,27 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
     let causes = causes.collect::<Vec<_>>().join(", and ");
     let spare = spare_voters(site, status);
     if status.leader.is_some() {
-        let problem = format!("the elected home has no spare voter, because {causes}: restart or replace it");
-        // Other sites may reach more voters than this one, and a list of two voters is about to grow.
-        return ("up", (spare == 0 && !causes.is_empty()).then_some(problem));
+        let cause = if status.voters.len() < 3 {
+            "it has fewer than three voters: add a site that votes, or a witness".to_owned()
+        } else if spare == 0 {
+            format!("{causes}: restart or replace the missing voters")
+        } else {
+            // With less, this site is cut off from voters that the leader reaches.
+            return ("up", None);
+        };
+        return ("up", Some(format!("the elected home has no spare voter, because {cause}")));
     }
-    let cure = if spare < 0 {
-        format!(
-            "{causes}: restart the voters, or if a majority is lost for good, run `quipu home SITE --force`"
-        )
+    let is_away = |voter: &Voter| site.presence_of(voter) == Presence::Unreachable;
+    let force = "run `quipu home SITE --force`";
+    let cure = if site.misses_shared_log() {
+        "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()
+    } else if spare < 0 && status.voters.iter().any(is_away) {
+        format!("{causes}: restart the voters, or if a majority is lost for good, {force}")
+    } else if spare < 0 {
+        format!("{causes}: the majority is lost, so {force}")
+    } else if status.voters.iter().any(|voter| voter.is_witness && !is_away(voter)) && !causes.is_empty() {
+        // The witness does not elect a site that lacks decisions.
+        format!("{causes}, and may alone have the latest decisions: restart it, or if it is lost, {force}")
     } else {
         "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
     };

@@ -199,7 +199,7 @@ impl Site {
             return Err("a site cannot forget itself: ask another one");
         }
         if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
-            return Err("this site is linked: stop it first");
+            return Err("the site to forget is linked: stop it first");
         }
         if members::set_witness(&mut self.store, name, None) {
             return Ok(true);
@@ -254,6 +254,11 @@ impl Site {
     /// Returns the WAL position up to which the shared log has everything, if the site uses a reachable one.
     pub fn known_to_shared_log(&self) -> Option<u64> {
         self.shared_log.as_ref()?.known()
+    }
+
+    /// Returns true if the site writes to a shared log, and has no session with it.
+    pub fn misses_shared_log(&self) -> bool {
+        self.shared_log.as_ref().is_some_and(|log| log.known().is_none()) && !self.is_witness()
     }
 
     /// Returns true if the site uses a shared log that lacks messages which no snapshot covers.

@@ -10,7 +10,6 @@ use crate::store::Store;
 use crate::store::chain::begin_chain;
 use crate::types::chain::ELECTED;
 
-const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 const NO_MODE: &str =
     "ERR no mode was chosen for this prefix: QUIPU.HOME lists those that have a home of their own";
 const NO_HOME: &str =
@@ -112,7 +111,7 @@ fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
 /// Fails unless a site can become a home without force. An empty name stands for no home.
 fn check_new_home(store: &Store, site: &str) -> Result {
     if !site.is_empty() && !store.is_present(site) {
-        return Err(ErrorReply::new(NOT_LINKED));
+        return Err(format!("ERR {site} is not linked to the home: start it, or check its links").into());
     }
     store.peers.check_clock(site)
 }

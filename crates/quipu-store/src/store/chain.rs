@@ -32,7 +32,8 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
         let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
         let found = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         return Err(format!(
-            "ERR an elected home needs three linked sites that vote, or two and a witness (found: {found})"
+            "ERR an elected home needs three linked sites that vote, or two and a witness (found: {found}); \
+             a site does not count with --vote no, or before it is in sync"
         )
         .into());
     }

@@ -16,7 +16,7 @@ use crate::server::Server;
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
 
-const NO_MAJORITY: &str = "ERR this site is a voter, whose removal needs a leader: restart a majority of the \
+const NO_MAJORITY: &str = "ERR the removal of a voter needs a leader: restart a majority of the \
     voters, or run `quipu home SITE --force` first";
 
 /// Lists the name, address and state of each site, for each shard.

@@ -127,11 +127,22 @@ impl HomeCommand {
             return Err(Exit::usage(format!("there is no site `{site}`; did you mean --auto?")));
         }
         let was_elected = self.is_elected(prefix)?;
+        let before = if was_elected { elections(&self.access)? } else { Vec::new() };
+        if before.iter().any(|election| election.role_of(site) == "witness") {
+            return Err(Exit::usage(format!("{site} is a witness, which has no data and cannot lead")));
+        }
         if was_elected && !(self.fixed || self.force || is("none") || is("remove")) {
             report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
             return Ok(report);
         }
         self.move_home(prefix, site)?;
+        if let Some(leader) =
+            before.first().and_then(|election| election.leader.as_ref()).filter(|_| self.force)
+        {
+            complain(format!(
+                "{leader} was leading, so --force may not have been needed: `quipu home --auto` restores the failover"
+            ));
+        }
         report.push(if is("none") {
             format!("{keys}: no home, so every site decides alone")
         } else if is("remove") && prefix != "*" {
@@ -171,9 +182,6 @@ impl HomeCommand {
     /// Asks the leader to hand over to a voter, and waits until that one leads.
     fn hand_over(&self, prefix: &str, site: &str) -> Result<Vec<Election>, Exit> {
         let server = &self.access;
-        if elections(server)?.iter().any(|election| election.role_of(site) == "witness") {
-            return Err(Exit::usage(format!("{site} is a witness, which has no data and cannot lead")));
-        }
         server.call(&["QUIPU.HOME", prefix, AUTO, site]).map_err(|error| refusal(server, &error, site))?;
         let leads = |election: &Election| election.leader.as_deref() == Some(site);
         wait_for_elections(server, &format!("{site} has not taken over"), &leads)
@@ -307,7 +315,7 @@ fn refusal(server: &Access, error: &io::Error, site: &str) -> Exit {
         );
     }
     if !text.contains("no site with this name") {
-        return Exit::usage(server.problem(error).replace("add FORCE", "add --force"));
+        return Exit::usage(server.problem(error));
     }
     Exit::usage(match site {
         AUTO => "the home runs an older Quipu, which has no elections: upgrade all sites first".to_owned(),

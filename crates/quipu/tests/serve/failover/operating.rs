@@ -212,3 +212,13 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
         assert!(message.contains(problem), "{options}: {message}");
     }
 }
+
+#[test]
+fn a_list_of_two_voters_is_reported() {
+    let mut voters = Voters::start();
+    voters.sites[2].stop();
+    voters.sites[2].options.push_str(" --vote no");
+    voters.restart(2);
+    let problem = || field(&voters.sites[0], "home_problem");
+    wait_for("the problem", || problem().contains("fewer than three voters").then_some(()));
+}

@@ -29,6 +29,8 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     cairo.client().expect(&[("LPOP jobs", "\"2\"")]);
     replica.client().until("EXISTS jobs", |reply| reply == ":0");
     assert_eq!(field(&replica, "home_problem"), "");
+    drop(nats);
+    wait_for("the problem", || field(&tokyo, "home_problem").contains("restore NATS").then_some(()));
 }
 
 #[test]

@@ -24,6 +24,20 @@ fn either_site_can_fail() {
 }
 
 #[test]
+fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
+    let mut voters = start();
+    let leader = voters.until_whole();
+    voters.sites[1 - leader].kill();
+    assert_eq!(decided(&mut voters.sites[leader].client(), "SETNX lock a"), ":1");
+    voters.sites[leader].kill();
+    voters.restart(1 - leader);
+    let problem = || field(&voters.sites[1 - leader], "home_problem");
+    wait_for("the problem", || problem().contains("may alone have the latest decisions").then_some(()));
+    voters.restart(leader);
+    assert_eq!(decided(&mut voters.sites[1 - leader].client(), "SETNX lock b"), ":0");
+}
+
+#[test]
 fn a_witness_has_no_content_and_is_offered_to_no_client() {
     let mut voters = start();
     let [paris, _, witness] = &voters.sites;
@@ -34,7 +48,10 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
     }
     assert!(quipu(paris, "members").contains("linked  witness"));
     assert!(quipu(paris, "doctor").contains("oslo (witness)"));
-    assert!(try_quipu(paris, "home oslo").1.contains("witness"));
+    for command in ["home oslo", "home oslo --fixed"] {
+        assert!(try_quipu(paris, command).1.contains("is a witness"), "{command}");
+    }
+    assert!(!try_quipu(witness, "doctor").1.contains("could not compare"));
 
     let mut client = witness.client();
     for line in ["GET password", "SET k v", "PUBLISH news hello", "WAIT 1 0", "SAVE", "REPLICAOF 127.0.0.1 0"]
