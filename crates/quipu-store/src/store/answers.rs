@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::Change;
 
+/// The time for which the results of a site's earlier incarnation are remembered, in milliseconds. A request
+/// can outlast its process in a connection or a relay, but links end after a few silent seconds.
+const KEPT_AFTER_RESTART: u64 = 60_000;
+
 /// The requests that have a result.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Answers {
@@ -34,11 +38,15 @@ impl Answers {
     }
 
     /// Notes a result. Returns false for any other change.
-    pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId) -> bool {
+    pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId, now: u64) -> bool {
         let Change::Result { incarnation, number, before, reply } = change else { return false };
-        // Requests of earlier incarnations are never repeated.
-        self.answered.retain(|known, _| known.node != incarnation.node || known == incarnation);
-        self.answered.entry(*incarnation).or_default().add(*number, *before);
+        self.answered.retain(|known, answered| {
+            let is_other = known.node == incarnation.node && known != incarnation;
+            !is_other || now.saturating_sub(*answered.superseded.get_or_insert(now)) < KEPT_AFTER_RESTART
+        });
+        let answered = self.answered.entry(*incarnation).or_default();
+        answered.superseded = None;
+        answered.add(*number, *before);
         if *incarnation == me {
             self.new.push((*number, reply.to_vec()));
         }
@@ -62,6 +70,9 @@ struct Answered {
     before: u64,
     /// The ranges of later requests that have a result. One client can wait long while others get theirs.
     answered: BTreeMap<u64, u64>,
+    /// The time since which only other incarnations of the site have got results.
+    #[serde(skip)]
+    superseded: Option<u64>,
 }
 
 impl Answered {
@@ -88,7 +99,26 @@ impl Answered {
 
 #[cfg(test)]
 mod tests {
-    use super::Answered;
+    use serde_bytes::Bytes;
+
+    use super::{Answered, Answers, Change, KEPT_AFTER_RESTART, ReplicaId};
+
+    #[test]
+    fn a_request_that_outlasts_its_process_is_recognized_for_a_minute() {
+        let [old, new] = [1, 2].map(|number| ReplicaId::new("tokyo".into(), number));
+        let mut answers = Answers::default();
+        let mut note = |incarnation, number, now| {
+            let result = Change::Result { incarnation, number, before: 0, reply: Bytes::new(b"") };
+            answers.note(&result, ReplicaId::new("paris".into(), 1), now);
+            [old, new].map(|incarnation| answers.is_answered(incarnation, 1))
+        };
+        note(old, 1, 0);
+        assert_eq!(note(new, 1, 100_000), [true, true]);
+        // A late request of the old process does not make the home forget those of the new one.
+        assert_eq!(note(old, 2, 101_000), [true, true]);
+        assert_eq!(note(new, 2, 102_000), [true, true]);
+        assert_eq!(note(new, 3, 102_000 + KEPT_AFTER_RESTART), [false, true]);
+    }
 
     #[test]
     fn results_take_little_memory_while_a_client_waits() {

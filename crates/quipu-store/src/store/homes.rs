@@ -437,7 +437,7 @@ impl Store {
     /// Notes a change of homes, a series or a result, written in `format`. Returns false for others.
     pub(super) fn note_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
-        let is_decision = self.homes.note(change, format, me) || self.answers.note(change, me);
+        let is_decision = self.homes.note(change, format, me) || self.answers.note(change, me, self.now);
         if is_decision {
             self.feed.note_metadata();
         }
