@@ -209,6 +209,7 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, Str
     );
     for row in rows {
         let mut cells: Vec<_> = row.time_ratios(options)?.map(|ratio| format!("{ratio:.2}")).into();
+        eprintln!("  {}: speed and CPU times {}", row.name, cells.join(", "));
         let [fixed, elected] = [row.instructions(options, false)?, row.instructions(options, true)?];
         eprintln!(
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
