@@ -57,7 +57,7 @@ impl Answers {
         for (incarnation, theirs) in other.answered {
             let ours = self.answered.entry(incarnation).or_default();
             ours.before = ours.before.max(theirs.before);
-            let numbers = theirs.answered.into_iter().flat_map(|(first, last)| first..=last);
+            let numbers = theirs.ranges.into_iter().flat_map(|(first, last)| first..=last);
             numbers.for_each(|number| ours.add(number, 0));
         }
     }
@@ -69,7 +69,7 @@ struct Answered {
     /// No request before this number is open.
     before: u64,
     /// The ranges of later requests that have a result. One client can wait long while others get theirs.
-    answered: BTreeMap<u64, u64>,
+    ranges: BTreeMap<u64, u64>,
     /// The time since which only other incarnations of the site have got results.
     #[serde(skip)]
     superseded: Option<u64>,
@@ -77,19 +77,19 @@ struct Answered {
 
 impl Answered {
     fn has(&self, number: u64) -> bool {
-        let range = self.answered.range(..=number).next_back();
+        let range = self.ranges.range(..=number).next_back();
         number < self.before || range.is_some_and(|(_, last)| *last >= number)
     }
 
     fn add(&mut self, number: u64, before: u64) {
         self.before = self.before.max(before);
         if !self.has(number) {
-            let previous = self.answered.range(..number).next_back().filter(|(_, last)| **last + 1 == number);
+            let previous = self.ranges.range(..number).next_back().filter(|(_, last)| **last + 1 == number);
             let first = previous.map_or(number, |(first, _)| *first);
-            let last = self.answered.remove(&(number + 1)).unwrap_or(number);
-            self.answered.insert(first, last);
+            let last = self.ranges.remove(&(number + 1)).unwrap_or(number);
+            self.ranges.insert(first, last);
         }
-        while let Some(range) = self.answered.first_entry()
+        while let Some(range) = self.ranges.first_entry()
             && *range.get() < self.before
         {
             range.remove();
@@ -126,11 +126,11 @@ mod tests {
         for number in [3, 5, 4, 9, 2].into_iter().chain(10..1000) {
             results.add(number, 1);
         }
-        assert_eq!(results.answered.len(), 2);
+        assert_eq!(results.ranges.len(), 2);
         let has = |results: &Answered| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
         assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
         results.add(6, 8);
         assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
-        assert_eq!(results.answered.len(), 1);
+        assert_eq!(results.ranges.len(), 1);
     }
 }
