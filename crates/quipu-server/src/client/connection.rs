@@ -42,9 +42,6 @@ const MAX_COMMAND: usize = 1 << 30;
 /// Time in which a connection beyond `maxclients` must turn out to be that of a site.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
-const LATE_ANSWER: u64 = 2000;
-
 /// Time without input after which a connection is closed. Input that meets a closed socket resets the
 /// connection, and the replies that the operating system has not sent yet are lost.
 const LINGER: Duration = Duration::from_millis(50);
@@ -327,8 +324,8 @@ impl<'a> Connection<'a> {
         self.send_all().await?;
         let shard = &ShardHandle::new(self.server, range);
         let block = self.wait(shard, wait_for, millis).await?;
-        if shard.get().is_ok_and(|mut shard| wait_for.has_late_answer(&mut shard)) {
-            self.wait(shard, wait_for, LATE_ANSWER).await?;
+        if let Some(millis) = shard.get().ok().and_then(|mut shard| wait_for.withdraw(&mut shard)) {
+            self.wait(shard, wait_for, millis).await?;
         }
         Ok(self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block))
     }

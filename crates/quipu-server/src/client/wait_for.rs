@@ -19,6 +19,12 @@ pub(super) const UNKNOWN: &str =
 const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
     missing voters with `quipu members`";
 
+/// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
+const LATE_ANSWER: u64 = 2000;
+
+/// The time for which it waits for an elected home, in milliseconds. An election can come first.
+const LATE_ELECTED_ANSWER: u64 = 5000;
+
 /// A condition that a client waits for.
 #[derive(Debug)]
 pub(crate) enum WaitFor {
@@ -60,14 +66,16 @@ impl WaitFor {
         self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
-    /// Ends a wait for an element that has timed out. True if the home may just have taken one for it.
-    pub(super) fn has_late_answer(&self, shard: &mut Shard) -> bool {
-        let is_late = matches!(self, Self::Element(number) if shard.requests.answer(*number).is_none() && shard.site.end_waiting(*number));
-        if is_late {
-            // A link tells the home.
-            shard.notify_progress();
+    /// Ends a wait for an element that has timed out. If the home may just have taken one for it, returns the
+    /// time for which to wait for its answer, in milliseconds.
+    pub(super) fn withdraw(&self, shard: &mut Shard) -> Option<u64> {
+        let Self::Element(number) = *self else { return None };
+        if shard.requests.answer(number).is_some() || !shard.site.end_waiting(number) {
+            return None;
         }
-        is_late
+        // A link tells the home.
+        shard.notify_progress();
+        Some(if shard.site.awaits_elected_home(number) { LATE_ELECTED_ANSWER } else { LATE_ANSWER })
     }
 
     /// Writes the reply, once the condition holds or the time is over. Returns a file that must follow it.
@@ -96,6 +104,8 @@ impl WaitFor {
             Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
+                // The pop can still be committed, so an empty reply could be wrong.
+                None if shard.site.awaits_elected_home(*number) => out.error(UNKNOWN),
                 None | Some(Ok([])) => out.null_array(),
                 Some(Ok(reply)) => play(reply, out),
                 Some(Err(error)) => out.error(&error),

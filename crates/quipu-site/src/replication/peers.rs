@@ -70,7 +70,7 @@ impl Peers {
         }
         if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
             return refused(
-                "the sites belong to different clusters: start one with an empty data directory to join the other",
+                "the sites belong to different clusters: start one with an empty data directory and --peer to join the other",
             );
         }
         let (oldest, newest) = theirs.formats;

@@ -137,6 +137,11 @@ impl Site {
         self.homes.requests.home_of(number).and_then(|home| self.next_hop(home))
     }
 
+    /// Returns true if a request is open, and its home is the elected one.
+    pub fn awaits_elected_home(&self, number: u64) -> bool {
+        self.homes.requests.home_of(number).is_some_and(|home| home.as_str() == ELECTED)
+    }
+
     /// Takes a site for whose clients there are new results. The world should offer room to its link at once.
     pub fn take_answered_site(&mut self) -> Option<NodeName> {
         self.homes.take_answered().or_else(|| self.election.take_woken())

@@ -1,6 +1,6 @@
 //! Commands beside locks and pops that depend on the leader.
 
-use super::{Voters, field, quipu, until_field};
+use super::{Voters, field, quipu, signal, until_field};
 
 #[test]
 fn sentinel_clients_follow_the_leader() {
@@ -57,6 +57,22 @@ fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() 
 }
 
 #[test]
+fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
+    let voters = Voters::start();
+    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let mut worker = leader.client();
+    worker.expect(&[("BLPOP jobs 0.01", "*-1"), ("RPUSH jobs a", ":1")]);
+    for site in [one, other] {
+        signal(site, "-STOP");
+    }
+    let reply = worker.call("BLMOVE jobs active LEFT LEFT 0.1");
+    for site in [one, other] {
+        signal(site, "-CONT");
+    }
+    assert!(reply.starts_with("-TIMEOUT"), "{reply}");
+}
+
+#[test]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_paused_script_causes_no_election() {
     let voters = Voters::start();
@@ -64,8 +80,9 @@ fn a_paused_script_causes_no_election() {
     let term = field(leader, "home_term");
     let [mut script, mut waiting] = [leader.client(), other.client()];
     let mut operator = leader.client();
-    operator.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK")]);
-    script.send(b"EVAL_RO \"while true do end\" 0\r\n");
+    operator.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK"), ("SETBIT bits 8000000 1", ":0")]);
+    // Without slow commands, the script would reach its limit of instructions too soon.
+    script.send(b"EVAL_RO \"while true do redis.call('bitcount', 'bits') end\" 0\r\n");
     operator.until("GET k", |reply| reply.starts_with("-BUSY"));
     waiting.send(b"SETNX lock 1\r\n");
     std::thread::sleep(std::time::Duration::from_millis(1800));
