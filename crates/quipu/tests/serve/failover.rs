@@ -54,7 +54,10 @@ impl Voters {
     fn until_whole(&self) -> usize {
         wait_for("a leader and all voters", || {
             let leaders = self.sites.each_ref().map(|site| field(site, "home_leader"));
-            let is_whole = self.sites.iter().all(|site| field(site, "home_spare_voters") == "1");
+            let is_whole = self.sites.iter().all(|site| {
+                // Problems are only updated by the next tick.
+                field(site, "home_spare_voters") == "1" && field(site, "home_problem").is_empty()
+            });
             NAMES.iter().position(|name| is_whole && leaders == [*name; 3])
         })
     }
