@@ -83,10 +83,12 @@ impl Answer for EventStream {
     }
 }
 
-pub(super) fn endpoint() -> Endpoint {
+pub(super) fn endpoints() -> [Endpoint; 2] {
     let about =
         "Watch keys with server-sent events: first their current values, then each change at any site.";
-    Endpoint::new(Method::GET, "/v1/events", about, begin)
+    let with_body = "Watch keys that are listed in the body, because they are too many for an address.";
+    [(Method::GET, about), (Method::POST, with_body)]
+        .map(|(method, about)| Endpoint::new(method, "/v1/events", about, begin))
 }
 
 async fn begin(call: HttpCall, keys: Keys) -> Result<EventStream, Problem> {

@@ -81,7 +81,9 @@ fn endpoints() -> Vec<Endpoint> {
     let mut all = data_types::endpoints();
     all.extend(states::endpoints());
     all.extend([sources::endpoint(), presence::endpoint()]);
-    all.extend([commands::endpoint(), events::endpoint(), openapi::endpoint()]);
+    all.push(commands::endpoint());
+    all.extend(events::endpoints());
+    all.push(openapi::endpoint());
     all.extend(status::endpoints());
     all
 }
