@@ -100,7 +100,9 @@ impl Rules {
         };
         if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/") {
             // Tokens would restrict nobody if a page could leave its own out.
-            return Err(Problem::of_reply("BADTOKEN this server has no password, and requires a token"));
+            return Err(Problem::of_reply(
+                "BADTOKEN the request has no token in the form of a JWT, and this server has no password",
+            ));
         }
         let is_named = || self.origins.iter().any(|origin| origin.ends_with(&format!("://{host}")));
         if !needs_name || is_safe(host) || is_named() {

@@ -32,8 +32,13 @@ const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds 
 const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
 /// The status and the cure for errors that begin with a text. The first match applies.
-const CURES: [(&str, u16, &str); 35] = [
+const CURES: [(&str, u16, &str); 37] = [
     (TOO_LARGE, 507, "read less in one request, or raise client-output-buffer-limit"),
+    (
+        "WRONGTYPE the key holds a state",
+        409,
+        "use the class that `OBJECT ENCODING KEY` names, or another key",
+    ),
     (
         "WRONGTYPE",
         409,
@@ -48,6 +53,7 @@ const CURES: [(&str, u16, &str); 35] = [
         "send a JWT that is signed with HS256 and the server's --token-secret, as `quipu token` makes",
     ),
     ("EXPIRED", 401, "get a new token from the application's server"),
+    ("NOPERM the token may not write", 403, "sign a token whose `write` matches the key"),
     ("NOPERM the token", 403, "sign a token whose `read` or `write` matches the key, or use the password"),
     ("RATELIMIT", 429, "try again in a second, or raise the setting"),
     ("TOOLARGE", 413, "send or keep less, or raise the setting http-max-key-size; nothing was changed"),
