@@ -23,6 +23,7 @@ import { Presence } from "./presence.js";
  * @property {Device} device
  * @property {(error: QuipuError) => void} report passes an error to the application
  * @property {() => void} changed notes that a flag may have changed
+ * @property {(key: string) => boolean} dropHolder notes a call of `release`; true if it was the last holder's
  * @property {(key: string) => void} forget removes a released key
  */
 
@@ -39,11 +40,15 @@ import { Presence } from "./presence.js";
 /**
  * @typedef {object} OpenKey
  * @property {unknown} type
+ * @property {number} holders the number of times that the key was opened and not released
  * @property {Follower} [follower] missing while the key is being opened
  * @property {Promise<any>} handle
  */
 
 const OPTIONS = ["token", "storage", "onError", "maxOutboxBytes"];
+
+/** The server's limit for a stream of events. */
+const MAX_KEYS = 1000;
 
 /** @implements {api.Client} */
 export class Client {
@@ -93,6 +98,11 @@ export class Client {
       device: new Device(name === null ? undefined : platform.open(name), name, report),
       report,
       changed: () => this.#changed(),
+      dropHolder: (key) => {
+        const open = this.#keys.get(key);
+        if (open?.holders) open.holders--;
+        return this.#isClosed || !open?.holders;
+      },
       forget: (key) => {
         this.#keys.delete(key);
         this.#changed();
@@ -162,7 +172,8 @@ export class Client {
   presence(key) {
     this.#check(key);
     const known = this.#presences.get(key);
-    if (known) return known;
+    if (known) return known.hold();
+    this.#checkRoom(key);
     /** @type {Presence<any>} */
     const presence = new Presence(
       this.#context,
@@ -171,6 +182,11 @@ export class Client {
     );
     this.#presences.set(key, presence);
     return presence;
+  }
+
+  refreshToken() {
+    this.#context.connection.forgetToken();
+    this.#context.events.reopen();
   }
 
   async sync(timeout = 30_000) {
@@ -200,7 +216,8 @@ export class Client {
   async close() {
     this.#isClosed = true;
     await Promise.allSettled([this.#ready, ...[...this.#keys.values()].map(({ handle }) => handle)]);
-    for (const open of [...this.#followers(), ...this.#presences.values()]) open.release();
+    for (const follower of this.#followers()) follower.release();
+    for (const presence of this.#presences.values()) presence.close();
     const { connection, events, device } = this.#context;
     this.#outbox.close();
     events.close();
@@ -213,6 +230,12 @@ export class Client {
     // A URL cannot have these as a segment of its path.
     if (/^\.{0,2}$/.test(string("key", key))) throw new TypeError(`"${key}" cannot be a key`);
     if (this.#isClosed) throw new QuipuError("CLOSED", "the client is closed; connect again", { key });
+  }
+
+  /** @param {string} key */
+  #checkRoom(key) {
+    if (!this.site || this.#keys.size + this.#presences.size < MAX_KEYS) return;
+    throw new QuipuError("TOOMANYKEYS", `${MAX_KEYS} keys are open; release some first`, { key });
   }
 
   /**
@@ -228,9 +251,14 @@ export class Client {
     if (known && !isSameType(known.type, type))
       throw new TypeError(`${key} is already open with another type`);
     if (known?.follower && "isReleasing" in known.follower) known.follower.isReleasing = false;
-    if (known) return known.handle;
+    if (known) {
+      known.holders++;
+      return known.handle;
+    }
+    this.#checkRoom(key);
+    const handle = this.#ready.then(async () => (open.follower = await create()).load());
     /** @type {OpenKey} */
-    const open = { type, handle: this.#ready.then(async () => (open.follower = await create()).load()) };
+    const open = { type, holders: 1, handle };
     open.handle.catch(() => this.#context.forget(key));
     this.#keys.set(key, open);
     return open.handle;

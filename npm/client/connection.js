@@ -61,7 +61,7 @@ export class Connection {
    * Throws a `QuipuError` if the server responds with an error, and another error if the network fails.
    *
    * @param {string} path
-   * @param {string | undefined} body the body of a POST request
+   * @param {string} body
    * @param {(text: string) => void} receive
    * @param {AbortController} [controller]
    */
@@ -94,6 +94,11 @@ export class Connection {
     if (isRefusal(error)) this.#reportOnce(error);
   }
 
+  /** Makes the next request fetch a new token. */
+  forgetToken() {
+    this.#token = undefined;
+  }
+
   /** Moves on to the next site. */
   failOver() {
     this.#attempt++;
@@ -115,7 +120,7 @@ export class Connection {
    * Returns the server's error, if there is one.
    *
    * @param {string} path
-   * @param {string | undefined} body
+   * @param {string} body
    * @param {string} token
    * @param {(text: string) => void} receive
    * @param {AbortController} controller
@@ -124,16 +129,11 @@ export class Connection {
     if (this.#isClosed) controller.abort();
     const { signal } = controller;
     const giveUp = () => this.failOver();
-    let timer = setTimeout(giveUp, RESPONSE_TIMEOUT_MS + (body?.length ?? 0) / 10);
+    let timer = setTimeout(giveUp, RESPONSE_TIMEOUT_MS + body.length / 10);
     try {
       /** @type {Record<string, string>} */
       const headers = token ? { authorization: `Bearer ${token}` } : {};
-      const response = await fetch(this.site + path, {
-        method: body ? "POST" : "GET",
-        headers,
-        body,
-        signal,
-      });
+      const response = await fetch(this.site + path, { method: "POST", headers, body, signal });
       const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
       let problem = "";
       if (response.ok) this.failure = "";

@@ -37,7 +37,7 @@ export class EventStream {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
   #failures = 0;
-  #reopen = () => this.#restart(REOPEN_DELAY_MS);
+  reopen = () => this.#restart(REOPEN_DELAY_MS);
 
   /**
    * @param {Connection} connection
@@ -48,9 +48,9 @@ export class EventStream {
     this.#connection = connection;
     this.#clientId = clientId;
     this.#onStatus = onStatus;
-    this.#slot = new Slot(this.#reopen);
+    this.#slot = new Slot(this.reopen);
     connection.onFailover = () => this.#fail();
-    for (const name of ["online", "offline"]) globalThis.addEventListener?.(name, this.#reopen);
+    for (const name of ["online", "offline"]) globalThis.addEventListener?.(name, this.reopen);
   }
 
   /**
@@ -59,25 +59,25 @@ export class EventStream {
    * @param {Watcher} watcher
    */
   watch(watcher) {
-    const name = `${watcher.kind}=${encodeURIComponent(watcher.key)}`;
+    const name = `${watcher.kind}=${watcher.key}`;
     this.#watchers.set(name, watcher);
-    this.#reopen();
+    this.reopen();
     return () => {
-      if (this.#watchers.get(name) === watcher && this.#watchers.delete(name)) this.#reopen();
+      if (this.#watchers.get(name) === watcher && this.#watchers.delete(name)) this.reopen();
     };
   }
 
   /** Opens a new stream if the current one lacks a source that a watcher needs. */
   checkSources() {
     const current = this.#current;
-    if (current && this.#sources().some((source) => !current.sources.includes(source))) this.#reopen();
+    if (current && this.#sources().some((source) => !current.sources.includes(source))) this.reopen();
   }
 
   close() {
     this.#watchers.clear();
     this.#restart(0);
     this.#slot.close();
-    for (const name of ["online", "offline"]) globalThis.removeEventListener?.(name, this.#reopen);
+    for (const name of ["online", "offline"]) globalThis.removeEventListener?.(name, this.reopen);
   }
 
   #sources() {
@@ -111,8 +111,11 @@ export class EventStream {
   async #read() {
     const stream = { controller: new AbortController(), sources: this.#sources() };
     this.#current = stream;
-    const sources = stream.sources.map((source) => `source=${source}`);
-    const query = [...this.#watchers.keys(), ...sources, `client=${this.#clientId}`].join("&");
+    // Proxies limit an address to a few kilobytes, so the keys are in the body.
+    /** @type {Record<string, string[]>} */
+    const keys = { key: [], state: [], presence: [], source: stream.sources };
+    for (const { kind, key } of this.#watchers.values()) keys[kind].push(key);
+    const body = JSON.stringify({ ...keys, client: this.#clientId });
     let openedAt = Infinity;
     let unfinished = "";
     /** @param {string} text */
@@ -131,7 +134,7 @@ export class EventStream {
     };
     let failure;
     try {
-      await this.#connection.request(`/v1/events?${query}`, undefined, receive, stream.controller);
+      await this.#connection.request("/v1/events", body, receive, stream.controller);
     } catch (error) {
       failure = error;
     }
@@ -140,7 +143,7 @@ export class EventStream {
     if (this.#current !== stream) return;
     this.#connection.reportRefusal(failure);
     // The server ends a stream when its token expires, which is no reason to leave the site.
-    if (!failure && wasStable) this.#reopen();
+    if (!failure && wasStable) this.reopen();
     else if (failure instanceof QuipuError && (failure.status ?? 0) < 500) this.#fail();
     else this.#connection.failOver();
   }
@@ -152,8 +155,7 @@ export class EventStream {
   #dispatch(event, stream) {
     for (const kind of ["key", "state", "presence"]) {
       const key = event[kind];
-      if (typeof key === "string")
-        this.#watchers.get(`${kind}=${encodeURIComponent(key)}`)?.receive(event, stream);
+      if (typeof key === "string") this.#watchers.get(`${kind}=${key}`)?.receive(event, stream);
     }
   }
 }

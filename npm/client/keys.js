@@ -12,9 +12,14 @@ import { Task } from "./task.js";
 /** @import * as api from "./types.js" */
 
 /**
- * A value from the server, with the positions of the sources whose commands it contains.
+ * A value from the server.
  *
- * @typedef {{ type: string, value: any, sources: Record<string, number>, truncated?: boolean }} Snapshot
+ * @typedef {object} Snapshot
+ * @property {string} type
+ * @property {any} value
+ * @property {Record<string, number>} sources the positions of the sources whose commands it contains
+ * @property {number} time the time at which a tab received it
+ * @property {boolean} [truncated]
  */
 
 /**
@@ -37,7 +42,7 @@ class ServerKey {
   #type;
   #group;
   /** @type {Snapshot} */
-  #snapshot = { type: "none", value: null, sources: {} };
+  #snapshot = { type: "none", value: null, sources: {}, time: 0 };
   /** @type {object | undefined} */
   #stream;
   /** @type {Value | undefined} */
@@ -89,7 +94,7 @@ class ServerKey {
   }
 
   release() {
-    if (!this.#unwatch) return;
+    if (!this.#unwatch || !this.#context.dropHolder(this.key)) return;
     this.#unwatch();
     this.#unwatch = undefined;
     this.#context.device.release(this.#group);
@@ -105,7 +110,12 @@ class ServerKey {
       if (snapshot && !(this.loaded && events.online)) this.#snapshot = snapshot;
       this.refresh();
     };
-    await device.open(this.#group, (records) => adopt(records.get("snapshot")), adopt);
+    await device.open(
+      this.#group,
+      (records) => adopt(records.get("snapshot")),
+      // The sender of an uncertain snapshot is about to hear of the command, and then gets a better one.
+      (snapshot) => this.#entries().some((entry) => isUncertain(snapshot, entry)) || adopt(snapshot),
+    );
     this.#unwatch = events.watch({
       kind: "key",
       key: this.key,
@@ -152,10 +162,12 @@ class ServerKey {
         this.#context.report((this.error = fromReply(error, this.key)));
       return this.refresh();
     }
-    const [previous, snapshot] = [this.#snapshot, { type, value, sources: { ...sources }, truncated }];
+    const previous = this.#snapshot;
+    const snapshot = { type, value, sources: { ...sources }, time: Date.now(), truncated };
     // A stream has a limited number of sources. For the others, a confirmation is the best evidence.
     for (const { source, number, confirmedAt } of this.#entries()) {
-      if (confirmedAt && !(source in sources)) snapshot.sources[source] = number;
+      if (source in sources) continue;
+      snapshot.sources[source] = confirmedAt ? number : (snapshot.sources[source] ?? 0);
     }
     // Within one stream, a position only falls by FLUSHALL.
     const isSameStream = stream === this.#stream;
@@ -173,11 +185,23 @@ class ServerKey {
 }
 
 /**
+ * Returns true if a snapshot may contain a command of another tab, of which its receiver had not heard yet.
+ *
  * @param {Snapshot} snapshot
  * @param {Entry} entry
  */
-function contains(snapshot, { source, number }) {
-  return number <= (snapshot.sources[source] ?? 0);
+function isUncertain(snapshot, { source, time }) {
+  return !(source in snapshot.sources) && snapshot.time > time;
+}
+
+/**
+ * An uncertain command counts as contained: it may then show a moment late, but never twice.
+ *
+ * @param {Snapshot} snapshot
+ * @param {Entry} entry
+ */
+function contains(snapshot, entry) {
+  return entry.number <= (snapshot.sources[entry.source] ?? 0) || isUncertain(snapshot, entry);
 }
 
 /**

@@ -49,6 +49,7 @@ export class Presence {
   #context;
   #key;
   #onRelease;
+  #holders = 1;
   /** @type {string | undefined} */
   #ownJson;
   /** @type {Map<string, { peer: api.Peer<T>, number: number, timer?: ReturnType<typeof setTimeout> }>} */
@@ -83,7 +84,17 @@ export class Presence {
     this.#publisher.schedule();
   }
 
+  /** Notes that the key is opened once more. */
+  hold() {
+    this.#holders++;
+    return this;
+  }
+
   release() {
+    if (--this.#holders === 0) this.close();
+  }
+
+  close() {
     this.#unwatch();
     this.#publisher.stop();
     clearInterval(this.#heartbeat);

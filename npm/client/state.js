@@ -151,7 +151,7 @@ export class StateSync {
         return () => stops.forEach((stop) => stop());
       },
       release: () => {
-        this.isReleasing = true;
+        if (this.#unwatch) this.isReleasing = this.#context.dropHolder(this.key);
         this.#changed();
       },
       restore: () => this.#restore(),
@@ -225,13 +225,13 @@ export class StateSync {
    * @param {Uint8Array} delta
    */
   #share(delta) {
+    /** @type {Marker} */
+    const unsaved = [this.#page, ++this.#changes];
+    this.#mark(unsaved);
     if (!this.#unwatch) {
       const message = "the state was released, so this change is not saved; open it again";
       return this.#context.report(new QuipuError("CLOSED", message, { key: this.key }));
     }
-    /** @type {Marker} */
-    const unsaved = [this.#page, ++this.#changes];
-    this.#mark(unsaved);
     if (!this.#context.connection.site) {
       return void this.#append(delta).then((isStored) => isStored && this.#confirm([unsaved]));
     }
@@ -414,6 +414,8 @@ export class StateSync {
     const version = await this.#pull();
     const markers = [...this.#unsaved];
     this.#outgoing = new DeltaQueue();
+    // Deleted text is of no use to the server, and could keep the request too large for ever.
+    if (markers.length > 0) this.replica.dropHistory?.();
     // Without local changes, the site may still lack something: it can lag, or be restored from a backup.
     if (markers.length > 0 || !this.#isReadOnly) {
       const delta = toBase64(version ? this.replica.since(fromBase64(version)) : this.replica.encode());
@@ -484,7 +486,7 @@ export class StateSync {
 function createReplica(schema) {
   let replica;
   if (typeof schema === "function") replica = schema.prototype ? new schema() : schema();
-  else if (schema?.constructor === Object) replica = new Parts(schema);
+  else if (schema?.constructor === Object && Object.keys(schema).length > 0) replica = new Parts(schema);
   if (replica?.observe) return replica;
   throw new TypeError(
     "schema must be a class of quipu-crdt, such as Cart, or parts, such as { title: Text }",

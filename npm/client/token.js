@@ -26,5 +26,6 @@ export function sign(secret, { user, read = [], write = [], seconds = 3600, ...u
 
 /** @type {typeof api.literal} */
 export function literal(text) {
+  if (typeof text !== "string") throw new TypeError(`text must be a string, not ${typeof text}`);
   return text.replace(/[*?[\]\\]/g, "\\$&");
 }

@@ -33,7 +33,8 @@ export interface Options {
 export declare class QuipuError extends Error {
   constructor(code: string, message: string, details?: { key?: string; command?: string[]; status?: number });
   /**
-   * The server's code, such as `NOPERM`, or `TOOOLD`, `OUTBOXFULL`, `STORAGE`, `TOKEN`, `TIMEOUT`, `CLOSED`.
+   * The server's code, such as `NOPERM`, or the client's: `TOOOLD`, `OUTBOXFULL`, `TOOMANYKEYS`, `STORAGE`,
+   * `TOKEN`, `TIMEOUT`, `CLOSED` or `HTTP`.
    */
   readonly code: string;
   readonly key?: string;
@@ -68,6 +69,8 @@ export interface Client {
    * Rejects if an open key or a waiting change is refused, or after `timeout` milliseconds (default: 30,000).
    */
   sync(timeout?: number): Promise<void>;
+  /** Calls the `token` function again, for example after the user has got more rights. */
+  refreshToken(): void;
   /** Disconnects. Unsaved changes stay in the storage, and the next client sends them. */
   close(): Promise<void>;
 }
@@ -88,7 +91,10 @@ export interface Handle<Value> {
   readonly error: QuipuError | undefined;
   /** Calls `listener` after the value or a flag has changed. Returns a function that unsubscribes. */
   subscribe(listener: (value: Value) => void): () => void;
-  /** Stops following the key. Waiting changes are still sent, and the data stays in the storage. */
+  /**
+   * Stops following the key, once this is called as often as the key was opened. Waiting changes are still
+   * sent, and the data stays in the storage.
+   */
   release(): void;
 }
 
@@ -126,7 +132,7 @@ export interface Presence<T = unknown> {
   /** Publishes this client's value: JSON of at most 4 kB. `null` withdraws it. */
   set(value: T | null): void;
   subscribe(listener: (peers: readonly Peer<T>[]) => void): () => void;
-  /** Leaves. */
+  /** Leaves, once this is called as often as `presence` was. */
   release(): void;
 }
 
@@ -153,6 +159,7 @@ export interface Replica {
   since(version: Uint8Array): Uint8Array;
   observe(listener: (change: Change) => void): () => void;
   subscribe(listener: (value: unknown) => void): () => void;
+  dropHistory?(): void;
   free(): void;
 }
 
@@ -164,7 +171,8 @@ type Instance<T> = T extends new () => infer R ? R : T extends () => infer R ? R
 type ValueOf<R> = R extends { readonly value: infer Value } ? Value : never;
 
 /** A state of named parts. Undo covers all of its texts. */
-type Named<S> = { readonly [Name in keyof S]: Instance<S[Name]> } & Omit<Replica, "value" | "subscribe"> & {
+type Named<S> = { readonly [Name in keyof S]: Instance<S[Name]> } &
+  Omit<Replica, "value" | "subscribe" | "dropHistory"> & {
     readonly value: { readonly [Name in keyof S]: ValueOf<Instance<S[Name]>> };
     readonly id: string;
     readonly hasGaps: boolean;
@@ -176,20 +184,21 @@ type Named<S> = { readonly [Name in keyof S]: Instance<S[Name]> } & Omit<Replica
     dropHistory(): void;
   };
 
-export interface StateHandle<Value> extends Handle<Value> {
+export interface StateHandle<Value, C = Change> extends Handle<Value> {
   /**
    * True if the key was deleted on the server. The state is not synchronized until `restore` or `discard`.
    */
   readonly removed: boolean;
   /** Calls `listener` after each change of the state, and without `change` after a flag has changed. */
-  subscribe(listener: (value: Value, change?: Change) => void): () => void;
+  subscribe(listener: (value: Value, change?: C) => void): () => void;
   /** Uploads this device's copy of a removed state. */
   restore(): void;
   /** Deletes this device's copy, and releases the state in all tabs. The server is not changed. */
   discard(): Promise<void>;
 }
 
-type Opened<R> = StateHandle<ValueOf<R>> & R;
+type ChangeOf<R> = R extends { observe(listener: (change: infer C) => void): unknown } ? C : Change;
+type Opened<R> = StateHandle<ValueOf<R>, ChangeOf<R>> & R;
 
 /** A replica that is stored and synchronized. */
 export type State<S extends Schema> = Opened<S extends Type ? Instance<S> : Named<S>>;

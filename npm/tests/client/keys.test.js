@@ -1,5 +1,6 @@
 // Counters, sets and hashes in Node, against real sites. These tests need no WebAssembly.
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
@@ -135,6 +136,58 @@ describe("keys of the server", { concurrency: true }, () => {
     slow.release();
     await staying.sync();
     assert.deepEqual(values, [0, 5, 6]);
+  });
+
+  test("a like of another tab does not show twice if its event overtakes that tab's message", async (t) => {
+    const storage = newStorage();
+    const [reader, writer] = [device(t, paris, { storage }), device(t, paris, { storage })];
+    const [likes, theirs] = [await reader.counter("overtaken"), await writer.counter("overtaken")];
+    await Promise.all([reader.sync(), writer.sync()]);
+    const values = history(likes);
+    const { postMessage } = BroadcastChannel.prototype;
+    const held = [];
+    const mock = t.mock.method(BroadcastChannel.prototype, "postMessage", function (message) {
+      const send = () => postMessage.call(this, message);
+      return this.name.endsWith(storage) ? held.push(send) : send();
+    });
+    theirs.add(1);
+    await eventually(() => likes.value, 1);
+    mock.mock.restore();
+    held.forEach((send) => send());
+    theirs.add(10);
+    await eventually(() => likes.value > 10);
+    await Promise.all([reader.sync(), writer.sync()]);
+    assert.deepEqual(values, [0, 1, 11]);
+  });
+
+  test("a thousand keys load through a proxy, and one more is refused", async (t) => {
+    const client = device(t, await network(t, paris), { storage: null });
+    const open = () => client.counter(`many:${randomUUID()}:${randomUUID()}`);
+    const [first] = await Promise.all(Array.from({ length: 1000 }, open));
+    await assert.rejects(open(), { code: "TOOMANYKEYS" });
+    await client.sync();
+    first.release();
+    await open();
+  });
+
+  test("a key is followed until each holder has released it", async (t) => {
+    const client = device(t, paris);
+    const [likes] = [await client.counter("held"), await client.counter("held")];
+    likes.release();
+    await redis(paris, "INCR", "held");
+    await eventually(() => likes.value, 1);
+    likes.release();
+    assert.throws(() => likes.add(1), { code: "CLOSED" });
+  });
+
+  test("a refreshed token opens a key that was refused", async (t) => {
+    const grant = { read: ["nothing"] };
+    const client = device(t, paris, { token: () => tokenFor(grant) });
+    const likes = await client.counter("granted");
+    await assert.rejects(client.sync(), { code: "NOPERM" });
+    grant.read = ["granted"];
+    client.refreshToken();
+    await eventually(() => [likes.loaded, likes.error], [true, undefined]);
   });
 
   test("a like stays through a killed home and a site that lags", async (t) => {

@@ -62,9 +62,9 @@ export async function network(t, site) {
   const held = [];
   const link = {
     isDown: false,
-    /** Called for each POST request. "request" loses it, and "reply" loses its response. */
+    /** Called for each request except streams. "request" loses it, and "reply" loses its response. */
     lose: () => undefined,
-    /** Delays the events, or the responses to POST requests, until `release`. */
+    /** Delays the events, or the responses to other requests, until `release`. */
     holding: undefined,
     posts: [],
     release() {
@@ -78,11 +78,11 @@ export async function network(t, site) {
   };
   const server = createServer((incoming, response) => {
     const { method, headers, url } = incoming;
-    const lost = method === "POST" ? link.lose(url) : undefined;
+    const isChange = method === "POST" && url !== "/v1/events";
+    const lost = isChange ? link.lose(url) : undefined;
     if (link.isDown || lost === "request") return response.destroy();
-    if (method === "POST") link.posts.push(url);
-    const pass = (send) =>
-      link.holding === (method === "POST" ? "replies" : "events") ? held.push(send) : send();
+    if (isChange) link.posts.push(url);
+    const pass = (send) => link.holding === (isChange ? "replies" : "events") ? held.push(send) : send();
     const outgoing = request(site.url + url, { method, headers, agent: false }, (reply) => {
       if (lost) return response.destroy();
       response.writeHead(reply.statusCode, reply.headers);

@@ -27,3 +27,5 @@ export const peers: readonly Peer<{ name: string }>[] = server.presence<{ name: 
 note.footer.insert(0, "");
 // @ts-expect-error: a schema is a class of the library
 await server.open("date", Date);
+
+(await server.open("text", Text)).subscribe((_, change) => change?.changes);
