@@ -74,9 +74,10 @@ export interface Undoable {
   endStep(): void;
 }
 
+declare const UndoableText: abstract new () => Observable<TextChange> & Undoable;
+
 /** The methods of a text for editors. */
-export interface Editable extends Undoable {}
-export declare abstract class Editable extends Observable<TextChange> {
+export declare abstract class Editable extends UndoableText {
   /**
    * Makes several replacements as one change and returns the delta. They are ascending and do not overlap, and all places
    * are those of the text before the change. `undo` restores `selection`, and listeners get `origin`.
@@ -150,3 +151,5 @@ export declare const Parts: new <Shape extends Record<string, PartType>>(
   name?: string | null,
   incarnation?: number | null,
 ) => Parts<Shape>;
+
+export {};
