@@ -82,6 +82,7 @@ impl Databases {
 }
 
 /// Returns the place at which a stored name is.
+#[inline]
 pub(crate) fn place_of(name: &[u8]) -> u8 {
     match name.strip_prefix(RESERVED) {
         Some([place, ..]) if (1..DATABASES).contains(&usize::from(*place)) => *place,
@@ -90,6 +91,7 @@ pub(crate) fn place_of(name: &[u8]) -> u8 {
 }
 
 /// Returns the key with a stored name.
+#[inline]
 pub(crate) fn key_at(name: &[u8]) -> &[u8] {
     if place_of(name) == 0 { name } else { &name[RESERVED.len() + 1..] }
 }
