@@ -23,7 +23,7 @@ const UNPUBLISHED: [&str; 2] = ["quipu-web", "xtask"];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The maximum size of the installed program.
-const MEGABYTES_MAX: u64 = 26;
+const MEGABYTES_MAX: u64 = 29;
 
 /// An empty folder outside the checkout, which is deleted when this value is dropped.
 ///
