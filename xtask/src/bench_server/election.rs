@@ -23,8 +23,8 @@ const DEPTH: u32 = 100;
 /// The approximate duration of each measurement of decisions.
 const SPAN: Duration = Duration::from_millis(800);
 
-/// The most instructions for a plain write with an elected home, as a multiple of those with a fixed one.
-const INSTRUCTIONS_MAX: f64 = 1.02;
+/// The lowest speed of plain writes with an elected home, as a multiple of that with a fixed one.
+const SPEED_MIN: f64 = 0.98;
 
 /// Three linked sites.
 struct Sites {
@@ -208,14 +208,14 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, Str
         &["command", "speed", "CPU time of the home", "CPU time of all sites", "instructions of the home"],
     );
     for row in rows {
-        let mut cells: Vec<_> = row.time_ratios(options)?.map(|ratio| format!("{ratio:.2}")).into();
-        eprintln!("  {}: speed and CPU times {}", row.name, cells.join(", "));
+        let [speed, home, all] = row.time_ratios(options)?;
+        eprintln!("  {}: speed and CPU times {speed:.3}, {home:.3}, {all:.3}", row.name);
         let [fixed, elected] = [row.instructions(options, false)?, row.instructions(options, true)?];
         eprintln!(
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
         );
-        let ratio = elected / fixed;
-        cells.push(table.judged(&format!("instructions of {}", row.name), ratio, ratio < INSTRUCTIONS_MAX));
+        let mut cells = vec![table.judged(&format!("speed of {}", row.name), speed, speed >= SPEED_MIN)];
+        cells.extend([home, all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
         table.add(row.name, &cells);
     }
     Ok(table.finish())
@@ -224,23 +224,27 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, Str
 impl PlainWrites {
     /// Returns the medians of the speed, the home's CPU time and all sites' CPU time, as multiples of a fixed home.
     fn time_ratios(&self, options: &Options) -> Result<[f64; 3], String> {
-        let folder = options.folder()?;
-        let start = |is_elected| Sites::start(options, &folder, is_elected, 0, &[]);
-        let clusters = [start(false)?, start(true)?];
+        // Two equal clusters can differ by several percent, so each round starts new ones.
         let measure = |is_elected: bool| {
-            let sites = &clusters[usize::from(is_elected)];
+            let sites = Sites::start(options, &options.folder()?, is_elected, 0, &[])?;
             let before = sites.cpu_seconds()?;
-            let speed = self.run(sites, options.requests(1_500_000), Duration::from_millis(10))?;
+            let speed = self.run(&sites, options.requests(1_000_000), Duration::from_millis(10))?;
             sites.settle(is_elected)?;
             let after = sites.cpu_seconds()?;
             Ok::<_, String>([speed, after[0] - before[0], after[1] - before[1]])
         };
-        let round = |_| Ok([measure(false)?, measure(true)?]);
-        let rounds = (0..options.rounds(5)).map(round).collect::<Result<Vec<_>, String>>()?;
+        let round = |number: usize| {
+            let is_elected_first = number % 2 == 1;
+            let [first, second] = [measure(is_elected_first)?, measure(!is_elected_first)?];
+            Ok(if is_elected_first { [second, first] } else { [first, second] })
+        };
+        let rounds = (0..options.rounds(25)).map(round).collect::<Result<Vec<_>, String>>()?;
         Ok([0, 1, 2].map(|at| median(rounds.iter().map(|[fixed, elected]| elected[at] / fixed[at]))))
     }
 
     /// Returns the home's instructions per command, which Valgrind counts. They include the start of the server.
+    ///
+    /// Valgrind slows the server down, so periodic work counts several times as much as it should.
     fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64, String> {
         let folder = options.folder()?;
         let file = folder.join("instructions");
