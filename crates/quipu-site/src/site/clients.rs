@@ -44,7 +44,7 @@ impl Site {
         };
         command.is_store()
             && command.only_key(arguments).is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
-            && !(command.has_home() && decides())
+            && !(command.may_need_home(arguments.len()) && decides())
     }
 
     /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.

@@ -53,6 +53,8 @@ pub struct CommandSpec {
     parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
     narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
     home: Option<fn(&Store, Database, Args<'_>) -> bool>,
+    /// The least number of arguments with which `home` can be true.
+    home_from: u8,
     only_reads: Option<Test>,
     hands_out: Option<Test>,
     undo: Option<fn(Args<'_>) -> &'static str>,
@@ -157,6 +159,7 @@ impl CommandSpec {
             parse_keys: None,
             narrow_access: None,
             home: None,
+            home_from: 0,
             only_reads: None,
             hands_out: None,
             undo: None,
@@ -238,6 +241,11 @@ impl CommandSpec {
     /// Marks a command of which some calls run at the home.
     pub const fn home_if(self, test: fn(&Store, Database, Args<'_>) -> bool) -> Self {
         Self { home: Some(test), ..self }
+    }
+
+    /// Marks a command whose calls with fewer arguments never run at the home. They are then routed faster.
+    pub const fn home_from(self, arguments: u8) -> Self {
+        Self { home_from: arguments, ..self }
     }
 
     /// Marks a writing command of which some calls only read.
@@ -467,6 +475,12 @@ impl CommandSpec {
     /// Returns true if some calls run at the home of their keys.
     pub const fn has_home(&self) -> bool {
         self.home.is_some()
+    }
+
+    /// Returns true if some calls with this number of arguments run at the home of their keys.
+    #[inline]
+    pub const fn may_need_home(&self, arguments: usize) -> bool {
+        self.has_home() && arguments >= self.home_from as usize
     }
 
     /// Returns true if this call runs at the home of its keys.

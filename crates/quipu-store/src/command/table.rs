@@ -95,7 +95,7 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 #[rustfmt::skip]
 const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, READ | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
-    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).hands_out_if(options::has_get).event('$', "set")
+    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).home_from(3).hands_out_if(options::has_get).event('$', "set")
         .doc("key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
     (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true).event('$', "set")
         .doc("key value", "Replaces a string and returns the old one"), OnKeys(string::getset)),

@@ -131,7 +131,9 @@ fn sweep(draft: &mut Store, source: &mut Store) {
         && found.len() < SWEPT as usize
         && let Some(cell) = cells.next()
     {
-        let has_leftovers = |object: &Object| object.has_leftovers(draft.me, object.passed(draft.now));
+        let has_leftovers = |object: &Object| {
+            !object.is_written_string() && object.has_leftovers(draft.me, object.passed(draft.now))
+        };
         match source.keys.at(cell) {
             Some((name, Content::Object(object))) if has_leftovers(object) => found.push(name.to_vec()),
             _ => in_vain += 1,

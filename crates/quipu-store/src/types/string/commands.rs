@@ -129,15 +129,9 @@ impl<'a> SetOptions<'a> {
 
 /// Returns true for `SET NX`, for `SET` with a comparison, and for `SET XX` of a string that a home has decided.
 pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
-    args.len() > 2 && has_claiming_option(store, database, args)
-}
-
-/// This is not inlined, so that a plain `SET` pays for one comparison only.
-#[inline(never)]
-fn has_claiming_option(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
     let compares = || args.iter().skip(2).any(|option| Comparison::parse(option).is_some());
-    has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0]))
+    args.len() > 2 && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
 /// Parses a time, which must be positive, and returns the expiry.
