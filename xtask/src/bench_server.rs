@@ -37,7 +37,7 @@ Parts (default: all, about 25 minutes):
   large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
   home       Pipelines to the home, as a share of the home's own rate
   decisions  Latency and throughput of locks with a fixed and an elected home, at round trips of 0 and 80 ms
-  plain      Speed, CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
+  plain      CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
 
 Options:
   --program FILE   Measure this `quipu` instead of a new release build

@@ -23,8 +23,8 @@ const DEPTH: u32 = 100;
 /// The approximate duration of each measurement of decisions.
 const SPAN: Duration = Duration::from_millis(800);
 
-/// The lowest speed of plain writes with an elected home, as a multiple of that with a fixed one.
-const SPEED_MIN: f64 = 0.98;
+/// The most CPU time for a plain write at an elected home, as a multiple of that at a fixed one.
+const CPU_TIME_MAX: f64 = 1.02;
 
 /// Three linked sites.
 struct Sites {
@@ -205,41 +205,48 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, Str
     }
     let mut table = Table::new(
         "Plain writes at pipeline 16 with an elected home, as multiples of a fixed home.",
-        &["command", "speed", "CPU time of the home", "CPU time of all sites", "instructions of the home"],
+        &["command", "CPU time of the home", "CPU time of all sites", "instructions of the home"],
     );
     for row in rows {
-        let [speed, home, all] = row.time_ratios(options)?;
-        eprintln!("  {}: speed and CPU times {speed:.3}, {home:.3}, {all:.3}", row.name);
+        let rounds = row.cpu_ratios(options)?;
+        eprintln!("  {}: CPU times of the home and of all sites {rounds:.3?}", row.name);
+        let [home, all] = [0, 1].map(|at| median(rounds.iter().map(|round| round[at])));
         let [fixed, elected] = [row.instructions(options, false)?, row.instructions(options, true)?];
         eprintln!(
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
         );
-        let mut cells = vec![table.judged(&format!("speed of {}", row.name), speed, speed >= SPEED_MIN)];
-        cells.extend([home, all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
+        let mut cells = vec![table.judged(&format!("CPU time of {}", row.name), home, home < CPU_TIME_MAX)];
+        cells.extend([all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
         table.add(row.name, &cells);
     }
     Ok(table.finish())
 }
 
 impl PlainWrites {
-    /// Returns the medians of the speed, the home's CPU time and all sites' CPU time, as multiples of a fixed home.
-    fn time_ratios(&self, options: &Options) -> Result<[f64; 3], String> {
-        // Two equal clusters can differ by several percent, so each round starts new ones.
-        let measure = |is_elected: bool| {
-            let sites = Sites::start(options, &options.folder()?, is_elected, 0, &[])?;
+    /// Returns the CPU time of the home and of all sites in each round, as multiples of a fixed home.
+    ///
+    /// Both clusters work at the same time, because the machine's speed changes by more than the difference. Each
+    /// round starts new ones.
+    fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>, String> {
+        let measure = |sites: &Sites, is_elected| {
             let before = sites.cpu_seconds()?;
-            let speed = self.run(&sites, options.requests(1_000_000), Duration::from_millis(10))?;
+            self.run(sites, options.requests(1_000_000), Duration::from_millis(10))?;
             sites.settle(is_elected)?;
             let after = sites.cpu_seconds()?;
-            Ok::<_, String>([speed, after[0] - before[0], after[1] - before[1]])
+            Ok::<_, String>([0, 1].map(|at| after[at] - before[at]))
         };
-        let round = |number: usize| {
-            let is_elected_first = number % 2 == 1;
-            let [first, second] = [measure(is_elected_first)?, measure(!is_elected_first)?];
-            Ok(if is_elected_first { [second, first] } else { [first, second] })
+        let round = |_| {
+            let folder = options.folder()?;
+            let start = |is_elected| Sites::start(options, &folder, is_elected, 0, &[]);
+            let clusters = [start(false)?, start(true)?];
+            thread::scope(|scope| {
+                let fixed = scope.spawn(|| measure(&clusters[0], false));
+                let elected = measure(&clusters[1], true)?;
+                let fixed = fixed.join().map_err(|_| "a measurement has panicked")??;
+                Ok([0, 1].map(|at| elected[at] / fixed[at]))
+            })
         };
-        let rounds = (0..options.rounds(25)).map(round).collect::<Result<Vec<_>, String>>()?;
-        Ok([0, 1, 2].map(|at| median(rounds.iter().map(|[fixed, elected]| elected[at] / fixed[at]))))
+        (0..options.rounds(9)).map(round).collect()
     }
 
     /// Returns the home's instructions per command, which Valgrind counts. They include the start of the server.
@@ -261,8 +268,8 @@ impl PlainWrites {
         total.map(|total| total / f64::from(requests)).ok_or_else(|| "Valgrind has written no count".into())
     }
 
-    /// Sends the writes to the home, and returns their rate. If the row has locks, `pause` lies between two.
-    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<f64, String> {
+    /// Sends the writes to the home. If the row has locks, `pause` lies between two.
+    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<(), String> {
         let (port, is_over) = (sites.home().port, AtomicBool::new(!self.has_decisions));
         thread::scope(|scope| {
             let locks = scope.spawn(|| {
@@ -276,7 +283,7 @@ impl PlainWrites {
             let rate = sites.home().benchmark(Load::new(16, requests), self.words);
             is_over.store(true, Ordering::Relaxed);
             locks.join().unwrap_or_else(|_| Err("the client of the locks has panicked".to_owned()))?;
-            rate
+            rate.map(drop)
         })
     }
 }
