@@ -42,7 +42,7 @@ Parts (default: all, about 25 minutes):
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home and plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --megabytes N    Size of the large value (default: 512)
