@@ -19,10 +19,11 @@ pub(super) const UNKNOWN: &str =
 const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
     missing voters with `quipu members`";
 
-/// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
+/// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
 
-/// The time for which it waits for an elected home, in milliseconds. An election can come first.
+/// The time for which a blocked client waits for an elected home after its timeout, in milliseconds. It
+/// leaves room for an election.
 const LATE_ELECTED_ANSWER: u64 = 5000;
 
 /// A condition that a client waits for.

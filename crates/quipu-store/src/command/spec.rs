@@ -243,7 +243,7 @@ impl CommandSpec {
         Self { home: Some(test), ..self }
     }
 
-    /// Marks a command whose calls with fewer arguments never run at the home. They are then routed faster.
+    /// Sets the minimum number of arguments of a call that runs at the home. Shorter calls skip the test.
     pub const fn home_from(self, arguments: u8) -> Self {
         Self { home_from: arguments, ..self }
     }

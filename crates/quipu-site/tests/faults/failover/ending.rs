@@ -8,7 +8,7 @@ use super::cluster::{Action, Cluster, TICK};
 use crate::strong::{LIST, STRING, read_command, values};
 
 /// The longest time that a cluster without faults may need for one step towards its rest, in milliseconds.
-const PATIENCE: u64 = 15_000;
+const RECOVERY_TIMEOUT: u64 = 15_000;
 
 /// The keys that all sites must end with the same content for. A lock can expire between two comparisons.
 const KEYS: [&str; 10] =
@@ -69,7 +69,7 @@ pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
 
 /// Lets time pass until a goal is reached.
 fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
-    let deadline = cluster.now + PATIENCE;
+    let deadline = cluster.now + RECOVERY_TIMEOUT;
     loop {
         cluster.run(TICK / 2)?;
         match goal(cluster) {

@@ -12,7 +12,7 @@ use super::nemesis::Fault;
 pub(super) type Trap = fn(&mut Cluster, usize) -> Result<(), Interruption>;
 
 /// The longest time for which a trap waits for its next step, in milliseconds.
-const PATIENCE: u64 = 5000;
+const STEP_TIMEOUT: u64 = 5000;
 
 /// The reason for which a trap ends early.
 pub(super) enum Interruption {
@@ -80,7 +80,7 @@ pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(),
     cluster.separate(&[rival]);
     await_state(cluster, |cluster| status(cluster, first).term > status(cluster, rival).term)?;
     // The first entry of the new term does not reach the disk.
-    cluster.machines[first].stalled_until = cluster.now + PATIENCE;
+    cluster.machines[first].stalled_until = cluster.now + STEP_TIMEOUT;
     await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
     cluster.network.cut(first, follower);
     cluster.network.cut(follower, first);
@@ -163,7 +163,7 @@ pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), I
 }
 
 fn await_state(cluster: &mut Cluster, is_reached: impl Fn(&Cluster) -> bool) -> Result<(), Interruption> {
-    cluster.run_until(PATIENCE, &is_reached)?.then_some(()).ok_or(Interruption::OtherCourse)
+    cluster.run_until(STEP_TIMEOUT, &is_reached)?.then_some(()).ok_or(Interruption::OtherCourse)
 }
 
 /// Returns the successor of a leader, before any of its messages has arrived.

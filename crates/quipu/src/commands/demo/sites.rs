@@ -37,10 +37,10 @@ const START_LOOKS: u32 = 600;
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Longest time for the reply to a command. A buyer waits up to 10 seconds for other sites.
-const LONG_PATIENCE: Duration = Duration::from_secs(12);
+const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Longest time for the home to report a fencing token. One that is cut off never does.
-const SHORT_PATIENCE: Duration = Duration::from_millis(250);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The variables that each site gets.
 const GIVEN: [&str; 5] = ["QUIPU_SITE", "QUIPU_PORT", "QUIPU_DATA", "QUIPU_PEER", "QUIPU_ANNOUNCE"];
@@ -128,7 +128,7 @@ impl Sites {
 
     /// Gives the sites ten lamps to sell, and the function that releases a lock.
     fn furnish(&self) -> io::Result<()> {
-        let mut home = self.connect(0, LONG_PATIENCE)?;
+        let mut home = self.connect(0, LONG_TIMEOUT)?;
         home.ask(&["FUNCTION", "LOAD", RELEASE])?;
         home.ask(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
         NAMES[1..]
@@ -172,7 +172,7 @@ impl Sites {
     pub(super) fn run(&self, site: usize, line: &str) -> bool {
         let words: Vec<&str> = line.split_whitespace().collect();
         let Some(name) = words.first().filter(|name| COMMANDS.contains(name)) else { return false };
-        let reply = self.connect(site, LONG_PATIENCE).and_then(|mut connection| connection.ask(&words));
+        let reply = self.connect(site, LONG_TIMEOUT).and_then(|mut connection| connection.ask(&words));
         let story = &mut self.board().1;
         match reply {
             Ok(_) if *name == "INCR" => story.count(site),
@@ -192,7 +192,7 @@ impl Sites {
         let state = self.board().0.clone();
         let is_survivor = |other: &usize| *other != site && state.sites[*other].phase == Phase::Running;
         let survivor = (0..3).find(is_survivor).filter(|_| state.home() == Some(site));
-        let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_PATIENCE).ok());
+        let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_TIMEOUT).ok());
         self.board().1.note_kill(site);
         let killed = present();
         self.cluster().kill_site(number(site));
@@ -260,7 +260,7 @@ impl Sites {
         let home = state.home()?;
         let Content { lock, term, .. } = &state.sites[home].content;
         let (holder, _) = lock.clone()?;
-        let token = self.connect(home, SHORT_PATIENCE).ok()?.ask(&["QUIPU.FENCE", "lock"]).ok()?.pop()?;
+        let token = self.connect(home, SHORT_TIMEOUT).ok()?.ask(&["QUIPU.FENCE", "lock"]).ok()?.pop()?;
         Some(Fence { holder, token, term: *term })
     }
 
