@@ -191,7 +191,9 @@ impl HttpListener {
         let mut response = route.await.unwrap_or_else(Problem::into_response);
         buffers.set(Buffer::Input, 0);
         buffers.set(Buffer::Output, 0);
-        buffers.set(Buffer::Response, usize::try_from(response.body().size_hint().lower()).unwrap_or(0));
+        // A stream has no size, but may have counted its first event already.
+        let size = usize::try_from(response.body().size_hint().lower()).unwrap_or(0);
+        buffers.set(Buffer::Response, buffers.get(Buffer::Response) + size);
         self.rules.add_headers(origin, response.headers_mut());
         response
     }

@@ -61,8 +61,14 @@ fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
 #[test]
 fn unread_events_count_against_the_budget() {
     let site = Site::start("paris", "--http 0");
-    site.client()
-        .expect(&[("CONFIG SET maxmemory-clients 15mb", "+OK"), ("SETRANGE zeros 1999999 x", ":2000000")]);
-    let _unread = [(); 3].map(|()| open(site.http_port("openapi.json"), "GET /v1/events?key=zeros", "", ""));
+    let mut client = site.client();
+    // In JSON, the value has 12 MB, of which the kernel's buffers take about 4.
+    client.expect(&[("SETRANGE zeros 1999999 x", ":2000000")]);
+    // The first event is ready before or after the head of its response, by chance. Each stream must count.
+    let unread = [(); 8].map(|()| open(site.http_port("openapi.json"), "GET /v1/events?key=zeros", "", ""));
+    let is_counted = |field: &&str| field.strip_prefix("omem=").is_some_and(|size| size.len() > 6);
+    wait_for("all events", || (site.metric("quipu_http_event_bytes_total") > 8 * 11_000_000).then_some(()));
+    client.until("CLIENT LIST", |list| list.split(' ').filter(is_counted).count() == unread.len());
+    client.expect(&[("CONFIG SET maxmemory-clients 5mb", "+OK")]);
     wait_for("an eviction", || (site.info("evicted_clients") > 0).then_some(()));
 }
