@@ -69,7 +69,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use client::Client;
-use tools::tool;
+use tools::{tool, tool_command};
 
 /// Time limit of every wait.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
-use crate::{Client, TempDir, program, tool, wait_for};
+use crate::{Client, TempDir, program, tool_command, wait_for};
 
 pub(crate) struct Process {
     child: Child,
@@ -30,7 +30,7 @@ impl Process {
     pub(crate) fn of_tool(dir: &TempDir, name: &str, arguments: &str) -> Self {
         let output = dir.0.join(format!("{name}.out"));
         let file = File::options().create(true).append(true).open(&output).unwrap();
-        let mut command = Command::new(tool(name));
+        let mut command = tool_command(name);
         command.args(arguments.split_whitespace()).current_dir(&dir.0).stdout(file.try_clone().unwrap());
         Self { child: command.stderr(file).spawn().unwrap(), output }
     }

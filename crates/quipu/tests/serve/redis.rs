@@ -5,11 +5,10 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use crate::{Client, Site, TempDir, tool, wait_for};
+use crate::{Client, Site, TempDir, tool_command, wait_for};
 
 /// Number of random conversations, and of commands in each.
 const SEEDS: u64 = 100;
@@ -36,9 +35,7 @@ impl Redis {
     /// Does the same in a directory, whose file `dump.rdb` it loads.
     pub(crate) fn start_in(dir: TempDir, settings: &[&str]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        // The name by which Redis is called decides what it does. The package with this name starts no service.
-        let mut command = Command::new(tool("redis-check-rdb"));
-        command.arg0("redis-server");
+        let mut command = tool_command("redis-server");
         command.args(["--port", &port.to_string(), "--save", ""]).args(settings).current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).spawn().unwrap();
         let redis = Self { child, port, dir };

@@ -5,11 +5,10 @@ use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::Path;
-use std::process::Command;
 
 use crate::process::Process;
 use crate::settings::refusal;
-use crate::{Client, Site, TIMEOUT, TempDir, free_ports, tool, wait_for};
+use crate::{Client, Site, TIMEOUT, TempDir, free_ports, tool_command, wait_for};
 
 fn write(dir: &TempDir, name: &str, text: &str) {
     let path = dir.0.join(name);
@@ -159,12 +158,11 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
 #[ignore = "needs redis-server and redis-cli"]
 fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
     let (dir, port) = (TempDir::new(), free_ports());
-    let mut redis = Command::new(tool("redis-server"));
+    let mut redis = tool_command("redis-server");
     redis.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--logfile", "redis.log"]);
     let mut redis = redis.current_dir(&dir.0).spawn().unwrap();
     wait_for("Redis", || Client::try_connect(port).ok());
-    let settings =
-        Command::new(tool("redis-cli")).args(["-p", &port.to_string(), "CONFIG", "GET", "*"]).output();
+    let settings = tool_command("redis-cli").args(["-p", &port.to_string(), "CONFIG", "GET", "*"]).output();
     redis.kill().unwrap();
     redis.wait().unwrap();
     let settings = String::from_utf8(settings.unwrap().stdout).unwrap();

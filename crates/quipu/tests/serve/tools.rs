@@ -1,5 +1,6 @@
 //! Finds the other programs that some tests need.
 
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,6 +13,14 @@ pub(crate) fn tool(name: &str) -> PathBuf {
     let mut candidates = provided.into_iter().chain(std::env::split_paths(&path)).map(|path| path.join(name));
     let found = candidates.find(|path| path.is_file());
     found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask test` provides it"))
+}
+
+/// Returns a command that starts such a program.
+pub(crate) fn tool_command(name: &str) -> Command {
+    // Redis is one program with several names. The package `redis-tools` has it, and starts no service.
+    let mut command = Command::new(tool(if name == "redis-server" { "redis-check-rdb" } else { name }));
+    command.arg0(name);
+    command
 }
 
 /// Creates an executable script. Another process writes it: the children of other tests inherit this one's open files, and a file
