@@ -28,7 +28,7 @@ impl Holder {
     }
 }
 
-/// All known servers. Of several ones with the same range, clients are sent to the first.
+/// All known servers. Of several ones with the same range, clients are sent to the first. Suspects come last.
 #[derive(Debug, Default)]
 pub(crate) struct Holders(Vec<KnownHolder>);
 
@@ -39,15 +39,28 @@ struct KnownHolder {
     is_near: bool,
     /// The time of the latest announcement. `None` if the server sends none.
     last_seen: Option<u64>,
+    /// True if it has missed announcements, and may have failed.
+    is_suspect: bool,
 }
 
 impl Holders {
     pub(crate) fn update(&mut self, holder: Holder, is_near: bool, last_seen: Option<u64>) {
-        let place = |known: &KnownHolder| (!known.is_near, known.holder.address());
         self.0.retain(|known| known.holder.address() != holder.address());
-        self.0.push(KnownHolder { holder, is_near, last_seen });
+        self.0.push(KnownHolder { holder, is_near, last_seen, is_suspect: false });
+        self.sort();
+    }
+
+    /// Suspects the servers that have not been seen since a time, until their next announcement.
+    pub(crate) fn suspect_silent(&mut self, since: u64) {
+        for known in &mut self.0 {
+            known.is_suspect |= known.last_seen.is_some_and(|last_seen| last_seen < since);
+        }
+        self.sort();
+    }
+
+    fn sort(&mut self) {
         // Those on other machines are in the same order everywhere.
-        ordered::sort_by_key(&mut self.0, place);
+        ordered::sort_by_key(&mut self.0, |known| (known.is_suspect, !known.is_near, known.holder.address()));
     }
 
     pub(crate) fn forget_silent(&mut self, since: u64) {
@@ -77,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_near_server_comes_first_and_silent_ones_are_forgotten() {
+    fn a_near_server_comes_first_and_silent_ones_last_until_they_are_forgotten() {
         let mut map = Holders::default();
         let hosts = |map: &Holders, range| {
             map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ")
@@ -87,6 +100,10 @@ mod tests {
         map.update(holder("berlin", &[0, 1]), false, Some(9));
         map.update(holder("tokyo", &[0]), false, None);
         assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "paris berlin oslo"]);
+        map.suspect_silent(5);
+        assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "berlin oslo paris"]);
+        map.update(holder("paris", &[1, 2]), true, Some(2));
+        assert_eq!(hosts(&map, 1), "paris berlin oslo");
         map.forget_silent(5);
         assert_eq!(hosts(&map, 1), "berlin oslo");
         map.refresh(20);

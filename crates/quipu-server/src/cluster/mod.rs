@@ -24,6 +24,10 @@ use holders::{Holder, Holders};
 /// The time after which a silent server counts as gone, in milliseconds.
 const FAILURE_TIMEOUT: u64 = 3000;
 
+/// The time after which clients are sent to other holders of a silent server's ranges, in milliseconds: two
+/// missed announcements. A false suspicion does no harm, because every holder accepts every command.
+const SUSPICION_TIMEOUT: u64 = 1250;
+
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
@@ -114,6 +118,7 @@ impl Ranges {
                 self.map.refresh(steady());
             }
             self.echo = steady();
+            self.map.suspect_silent(self.echo.saturating_sub(SUSPICION_TIMEOUT));
         } else {
             let is_near = holder.host == self.me.host;
             broker.add_route(holder.address());

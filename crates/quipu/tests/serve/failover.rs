@@ -20,8 +20,8 @@ const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 const FAILOVER_TIME: Duration = Duration::from_secs(3);
 
 /// Three voters that reach each other only through their proxies.
-struct Voters {
-    sites: [Site; 3],
+pub(crate) struct Voters {
+    pub(crate) sites: [Site; 3],
     proxies: [Proxy; 3],
 }
 
@@ -32,7 +32,7 @@ impl Voters {
     }
 
     /// Starts the sites with their options, and waits until they have a leader.
-    fn start_with(options: [&str; 3]) -> Self {
+    pub(crate) fn start_with(options: [&str; 3]) -> Self {
         let voters = Self::launch(options);
         voters.until_whole();
         voters
@@ -63,7 +63,7 @@ impl Voters {
     }
 
     /// Returns the indexes of the leader and of the two other sites.
-    fn roles(&self) -> [usize; 3] {
+    pub(crate) fn roles(&self) -> [usize; 3] {
         let leader = self.until_whole();
         [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
@@ -193,22 +193,22 @@ fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
 }
 
 /// Checks the time of a failover. A busy machine can delay some attempts, but no attempt may lose a job.
-fn check_failover(round_trip_ms: u64, how: &str) {
+fn check_time(fail_over: impl Fn() -> Duration) {
     let mut times = Vec::new();
     while times.last().is_none_or(|time| *time > FAILOVER_TIME) {
         assert!(times.len() < 3, "the failovers took {times:?}");
-        times.push(lose_leader(round_trip_ms, how));
+        times.push(fail_over());
     }
 }
 
 #[test]
 fn clients_get_one_reply_within_three_seconds_of_a_kill() {
-    check_failover(80, "-KILL");
+    check_time(|| lose_leader(80, "-KILL"));
 }
 
 #[test]
 fn clients_get_one_reply_within_three_seconds_of_silence_at_a_long_distance() {
-    check_failover(200, "-STOP");
+    check_time(|| lose_leader(200, "-STOP"));
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Voters that are linked through NATS, with and without ranges.
 
-use super::{add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
-use crate::Site;
+use std::time::{Duration, Instant};
+
+use super::{add_jobs, check_time, decided, field, quipu, signal, try_quipu, until_field, wait_for};
 use crate::nats::Nats;
+use crate::{Client, Site};
 
 /// Keys of the ranges 0, 1 and 2 of 3.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -63,4 +65,46 @@ fn each_range_elects_and_one_witness_serves_all() {
     }
     quipu(&bob, "home bob --fixed");
     until_field(&bob, "home_elected", "0");
+}
+
+/// Silences the server that leads all ranges and is their master in `CLUSTER SLOTS`. Returns the time until
+/// another server sends cluster clients to itself.
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn lose_master() -> Duration {
+    let nats = Nats::start();
+    let mut sites = ["ann", "bob", "cem"].map(|name| {
+        let site = Site::start(name, &format!("{} --ranges 3 --failover", nats.option()));
+        site.client().until("CLUSTER SLOTS", |reply| reply.matches(&format!(":{}", site.port)).count() == 3);
+        site
+    });
+    // The holders on one machine are in the order of their addresses.
+    sites.sort_by_key(|site| site.port.to_string());
+    let [lost, next, _] = &sites;
+    let mut client = next.client();
+    client.until("INFO replication", |info| info.matches("spare_voters=1").count() == 3);
+    quipu(next, &format!("home {}", lost.name));
+    let is_master = |nodes: &str, site: &Site| {
+        let address = format!(":{}@", site.port);
+        nodes.split("\\n").any(|line| line.contains(&address) && line.contains("master"))
+    };
+    // A new server redirects clients until it has announced its ranges.
+    let decide = |client: &mut Client, line: String| client.until(&line, |reply| !reply.starts_with('-'));
+    for key in KEYS {
+        assert_eq!(decide(&mut client, format!("SET {key} one NX")), "+OK");
+    }
+    client.until("CLUSTER NODES", |nodes| is_master(nodes, lost) && !is_master(nodes, next));
+    let begin = Instant::now();
+    signal(lost, "-STOP");
+    client.until("CLUSTER NODES", |nodes| is_master(nodes, next) && !is_master(nodes, lost));
+    let time = begin.elapsed();
+    for key in KEYS {
+        assert_eq!(decide(&mut client, format!("SET {key} other NX")), "$-1");
+    }
+    time
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn cluster_clients_leave_a_silent_server_within_three_seconds() {
+    check_time(lose_master);
 }
