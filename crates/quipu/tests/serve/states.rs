@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quipu_server::Claims;
 use serde_json::{Value, json};
 
+use crate::failover::Voters;
 use crate::http::{Events, open};
 use crate::process::Process;
 use crate::{Site, TempDir, wait_for};
@@ -142,6 +143,27 @@ fn commands_of_a_source_count_once_at_any_site() {
     assert_eq!(here.send(9, &json!([like])), json!({ "position": 9, "results": [{ "result": 3 }] }));
     let ttl = paris.client().call(&format!("TTL quipu:source:{SOURCE}"));
     assert!(ttl.starts_with(":259"), "{ttl}");
+}
+
+#[test]
+fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
+    let mut voters =
+        Voters::start_with([&format!("{OPTIONS} --failover --consistency cart=strong"), OPTIONS, OPTIONS]);
+    let [leader, one, other] = voters.roles();
+    let like = json!(["INCR", "likes"]);
+    let page = Page::new(&voters.sites[leader], "ada");
+    let generation = page.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
+    assert_eq!(page.send(1, &json!([like])), json!({ "position": 1, "results": [{ "result": 1 }] }));
+    voters.sites[leader].kill();
+
+    let page = Page::new(&voters.sites[one], "ada");
+    let results = json!([{ "repeated": true }, { "result": 2 }]);
+    assert_eq!(page.send(1, &json!([like, like])), json!({ "position": 2, "results": results }));
+    let offer = json!({ "delta": TEA, "generation": generation });
+    assert_eq!(page.exchange(&offer, 200), json!({ "news": true, "generation": generation }));
+    let reader = Page::new(&voters.sites[other], "bob");
+    assert_eq!(reader.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk", "tea"] }));
+    voters.sites[other].client().until("GET likes", |likes| likes == "\"2\"");
 }
 
 #[test]
