@@ -101,7 +101,12 @@ function row(id, first, make) {
   const copy = h("button", { type: "button", class: "copy", "aria-label": `Copy the command of ${id}`, click: () => void copyText(copy, code.textContent ?? "") }, "Copy");
   let latest = { site: 0, command: first };
   find(".about", section).append(h("div", { class: "command" }, code, copy));
-  const show = () => { if (state) write(code, `redis-cli -p ${state.sites[latest.site].port} ${latest.command}`); };
+  const show = () => {
+    if (!state) return;
+    const last = state.sites[latest.site];
+    const { port } = [last, ...state.sites].find(({ phase }) => phase === "running") ?? last;
+    write(code, `redis-cli -p ${port} ${latest.command}`);
+  };
   const cells = NAMES.map((name, site) => {
     const [element, update] = make(site, (label, title, command) => {
       const button = h("button", { type: "button", "aria-label": `${title} in ${name}` }, label);
