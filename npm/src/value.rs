@@ -107,5 +107,20 @@ fn is_plain(value: &JsValue) -> bool {
 
 fn refused(value: &JsValue) -> Failure {
     let cure = "use null, booleans, numbers, text, lists and plain objects";
-    Failure::argument("value", &format!("a document cannot hold {value:?}: {cure}"))
+    Failure::argument("value", &format!("a document cannot hold {}: {cure}", describe(value)))
+}
+
+/// Names a value that is not JSON: `NaN`, `undefined`, `a function`, `an instance of Date`.
+fn describe(value: &JsValue) -> String {
+    let get = |object: &JsValue, name: &str| Reflect::get(object, &name.into()).ok();
+    if let Some(number) = value.as_f64() {
+        if number.is_nan() { "NaN" } else { "Infinity" }.to_owned()
+    } else if value.is_undefined() {
+        "undefined".to_owned()
+    } else if value.is_object() {
+        let class = get(value, "constructor").and_then(|class| get(&class, "name")?.as_string());
+        format!("an instance of {}", class.filter(|name| !name.is_empty()).as_deref().unwrap_or("a class"))
+    } else {
+        format!("a {}", value.js_typeof().as_string().unwrap_or_default())
+    }
 }

@@ -176,6 +176,9 @@ test("documents refuse what they cannot hold, and stay as they are", () => {
   for (const wrong of [undefined, new Date(), new Map(), NaN, 1n, () => 1, Symbol("x"), cycle]) {
     assert.throws(() => document.set(["x"], wrong), Error);
   }
+  for (const [wrong, name] of [[new Date(), "an instance of Date"], [NaN, "NaN"], [1n, "a bigint"], [undefined, "undefined"]]) {
+    assert.throws(() => document.set(["x"], { wrong }), { name: "TypeError", message: new RegExp(`cannot hold ${name}: `) });
+  }
   assert.throws(() => document.set([], 1), /begins with a key/);
   assert.throws(() => document.set(["x", -1], 1), /names and indexes/);
   assert.throws(() => document.set(["x", "y"], 1), /does not exist/);

@@ -106,6 +106,20 @@ pub enum Kind {
     Named = 19,
 }
 
+impl Kind {
+    /// Returns the kind with this number on the wire.
+    fn from_number(number: u8) -> Option<Self> {
+        #[rustfmt::skip]
+        let all = [
+            Self::VersionVector, Self::GCounter, Self::PnCounter, Self::GSet, Self::OrSet, Self::MvRegister,
+            Self::BoundedCounter, Self::ResettableCounter, Self::EwFlag, Self::DwFlag, Self::RwSet, Self::OrMap,
+            Self::Cart, Self::Text, Self::Document, Self::Parts, Self::End, Self::Named, Self::LwwRegister,
+            Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version,
+        ];
+        all.into_iter().find(|kind| *kind as u8 == number || earlier::number(*kind) == Some(number))
+    }
+}
+
 /// A type that can be encoded as bytes.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be encoded by `quipu_crdt::wire`",
@@ -226,9 +240,10 @@ impl fmt::Display for DecodeError {
             Self::Version { found } => {
                 padded!(f, "encoding version {found} is unknown; this program reads version {VERSION}")
             }
-            Self::Kind { expected, found } => {
-                padded!(f, "expected {expected:?} (kind {}), found kind {found}", *expected as u8)
-            }
+            Self::Kind { expected, found } => match Kind::from_number(*found) {
+                Some(found) => padded!(f, "expected {expected:?}, found {found:?}"),
+                None => padded!(f, "expected {expected:?}, found the unknown kind {found}"),
+            },
             Self::Parameters => {
                 f.pad("a state of this type with other parameters; read it with those it was written with")
             }

@@ -44,6 +44,9 @@ fn a_refusal_says_what_is_there_and_at_which_byte() {
     assert_eq!(refused(&with(0, 2)), DecodeError::Version { found: 2 });
     assert_eq!(refused(&with(1, 3)), DecodeError::Kind { expected: Kind::GCounter, found: 3 });
     assert_eq!(decode::<PnCounter>(&BYTES), Err(DecodeError::Kind { expected: Kind::PnCounter, found: 2 }));
+    assert_eq!(refused(&with(1, 13)).to_string(), "expected GCounter, found Cart");
+    let is_unknown = |kind: &u8| refused(&with(1, *kind)).to_string().contains("the unknown kind");
+    assert_eq!((3..=25).filter(is_unknown).collect::<Vec<_>>(), [25]);
     for length in [0, 1, 2, 3, 4, 6, 7, 8] {
         assert_eq!(refused(&BYTES[..length]), DecodeError::Malformed { at: length }, "cut short");
     }
