@@ -38,7 +38,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::http::header::ORIGIN;
-use axum::http::{Response, StatusCode};
+use axum::http::{Method, Response, StatusCode};
 use axum::response::IntoResponse;
 use futures_util::FutureExt;
 use hyper::body::{Body as _, Incoming};
@@ -175,6 +175,7 @@ impl HttpListener {
         let buffers = &client.buffers;
         let request = request.map(Body::new);
         let origin = request.headers().get(ORIGIN).cloned();
+        let has_body = request.method() != Method::HEAD;
         let route = async {
             if Rules::is_preflight(&request) {
                 return Ok(StatusCode::NO_CONTENT.into_response());
@@ -193,7 +194,7 @@ impl HttpListener {
         buffers.set(Buffer::Output, 0);
         // A stream has no size, but may have counted its first event already.
         let size = usize::try_from(response.body().size_hint().lower()).unwrap_or(0);
-        buffers.set(Buffer::Response, buffers.get(Buffer::Response) + size);
+        buffers.set(Buffer::Response, if has_body { buffers.get(Buffer::Response) + size } else { 0 });
         self.rules.add_headers(origin, response.headers_mut());
         response
     }

@@ -265,7 +265,8 @@ impl Watch {
                     if let Some(event) = self.next_event(caller, &mut backlog).await {
                         chunk += &framed(&json!(event).to_string());
                     }
-                    if !chunk.is_empty() {
+                    // The response to `HEAD` drops its stream, and would never release the chunk's count.
+                    if !chunk.is_empty() && !self.events.is_closed() {
                         room.send(account(caller, chunk));
                     }
                 }

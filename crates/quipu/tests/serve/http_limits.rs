@@ -1,6 +1,6 @@
 //! HTTP clients that are too slow, or ask for too much.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use serde_json::json;
@@ -71,4 +71,20 @@ fn unread_events_count_against_the_budget() {
     client.until("CLIENT LIST", |list| list.split(' ').filter(is_counted).count() == unread.len());
     client.expect(&[("CONFIG SET maxmemory-clients 5mb", "+OK")]);
     wait_for("an eviction", || (site.info("evicted_clients") > 0).then_some(()));
+}
+
+#[test]
+fn the_events_that_a_head_request_omits_do_not_count() {
+    let site = Site::start("paris", "--http 0");
+    let mut client = site.client();
+    client.expect(&[("SETRANGE zeros 9999 x", ":10000")]);
+    let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map(Result::unwrap);
+    for _ in 0..20 {
+        stream.write_all(b"HEAD /v1/events?key=zeros HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        assert_eq!(lines.next().unwrap(), "HTTP/1.1 200 OK");
+        lines.find(String::is_empty).unwrap();
+        client.until("CLIENT LIST", |list| list.matches(" omem=0 ").count() == 2);
+    }
 }
