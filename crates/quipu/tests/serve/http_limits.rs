@@ -66,9 +66,10 @@ fn unread_events_count_against_the_budget() {
     client.expect(&[("SETRANGE zeros 1999999 x", ":2000000")]);
     // The first event is ready before or after the head of its response, by chance. Each stream must count.
     let unread = [(); 8].map(|()| open(site.http_port("openapi.json"), "GET /v1/events?key=zeros", "", ""));
-    let is_counted = |field: &&str| field.strip_prefix("omem=").is_some_and(|size| size.len() > 6);
+    let output = |field: &str| field.strip_prefix("omem=")?.parse::<u64>().ok();
+    let counted = |list: &str| list.split(' ').filter_map(output).filter(|size| *size > 1 << 20).count();
     wait_for("all events", || (site.metric("quipu_http_event_bytes_total") > 8 * 11_000_000).then_some(()));
-    client.until("CLIENT LIST", |list| list.split(' ').filter(is_counted).count() == unread.len());
+    client.until("CLIENT LIST", |list| counted(list) == unread.len());
     client.expect(&[("CONFIG SET maxmemory-clients 5mb", "+OK")]);
     wait_for("an eviction", || (site.info("evicted_clients") > 0).then_some(()));
 }
