@@ -113,6 +113,8 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
     let mut demo = Demo::start();
     demo.post("/links/0/1/cut", "");
     demo.post("/links/2/1/cut", "");
+    let first = demo.until("the first state", |_| true);
+    assert_eq!([0, 1, 2].map(|site| first["sites"][site]["here"].as_i64()), [4, 3, 3].map(Some), "{first:#}");
     for site in [0, 0, 1, 1] {
         demo.post(&format!("/sites/{site}/commands"), "INCR likes");
     }

@@ -107,14 +107,21 @@ impl Sites {
         })
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     fn become_ready(&self, folder: &Folder) -> Result<(), Exit> {
+        self.wait_until(folder, |state| state.is_settled() && state.can_fail_over())?;
+        self.furnish().map_err(Exit::crash)?;
+        // A share replicates only once it is on disk. An earlier partition would leave a site without lamps.
+        self.wait_until(folder, |state| state.sites.iter().map(|site| site.content.stock.1).eq([4, 3, 3]))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+    fn wait_until(&self, folder: &Folder, is_ready: fn(&State) -> bool) -> Result<(), Exit> {
         let mut connections = [const { None }; 3];
         for _ in 0..START_LOOKS {
             self.look(&mut connections);
             let state = self.board().0.clone();
-            if state.is_settled() && state.can_fail_over() {
-                return self.furnish().map_err(Exit::crash);
+            if is_ready(&state) {
+                return Ok(());
             }
             if let Some(site) = state.sites.iter().position(|site| site.phase == Phase::Stopped) {
                 let log = fs::read_to_string(folder.path.join(format!("n{site}.log"))).unwrap_or_default();
@@ -216,8 +223,9 @@ impl Sites {
     /// Cuts or heals the link between two sites.
     pub(super) fn set_cut(&self, one: usize, other: usize, is_cut: bool) {
         let pair = (one.min(other), one.max(other));
-        self.cluster().set_cut(number(one), number(other), is_cut);
+        // The lock keeps the watcher from taking merged values for those of the partition.
         let cuts = &mut self.board().0.cuts;
+        self.cluster().set_cut(number(one), number(other), is_cut);
         if is_cut {
             cuts.insert(pair)
         } else {
