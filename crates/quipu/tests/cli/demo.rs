@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
@@ -10,21 +11,26 @@ use serde_json::Value as Json;
 /// Time limit of every wait.
 const PATIENCE: Duration = Duration::from_mins(1);
 
+/// Lets one demo run at a time. All prefer the same ports, and one could take that of another's stopped site.
+static PORTS: Mutex<()> = Mutex::new(());
+
 struct Demo {
     child: Child,
     /// `127.0.0.1:PORT` of the page.
     host: String,
+    _ports: MutexGuard<'static, ()>,
 }
 
 impl Demo {
     fn start() -> Self {
+        let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
         command.args(["demo", "--sites", "--no-open", "--port", "0"]).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
         let address = line.split_once("http://").unwrap_or_else(|| panic!("no address in {line:?}")).1;
-        Self { host: address.trim_end().trim_end_matches('/').to_owned(), child }
+        Self { host: address.trim_end().trim_end_matches('/').to_owned(), child, _ports: ports }
     }
 
     /// Sends a request with the headers of another page or of the own one, and returns the status.

@@ -120,13 +120,14 @@ impl Sites {
         for _ in 0..START_LOOKS {
             self.look(&mut connections);
             let state = self.board().0.clone();
-            if is_ready(&state) {
-                return Ok(());
-            }
-            if let Some(site) = state.sites.iter().position(|site| site.phase == Phase::Stopped) {
+            // The process counts, because another demo may answer at the port that it could not take.
+            if let Some(site) = (0..3).find(|site| !self.cluster().is_running(number(*site))) {
                 let log = fs::read_to_string(folder.path.join(format!("n{site}.log"))).unwrap_or_default();
                 let problem = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
                 return Err(Exit::crash(problem));
+            }
+            if is_ready(&state) {
+                return Ok(());
             }
             thread::sleep(LOOK_EVERY);
         }
