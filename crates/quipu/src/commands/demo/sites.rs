@@ -120,7 +120,7 @@ impl Sites {
         for _ in 0..START_LOOKS {
             self.look(&mut connections);
             let state = self.board().0.clone();
-            // The process counts, because another demo may answer at the port that it could not take.
+            // Check the process: if a site could not bind its port, another demo may answer there.
             if let Some(site) = (0..3).find(|site| !self.cluster().is_running(number(*site))) {
                 let log = fs::read_to_string(folder.path.join(format!("n{site}.log"))).unwrap_or_default();
                 let problem = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
@@ -224,7 +224,7 @@ impl Sites {
     /// Cuts or heals the link between two sites.
     pub(super) fn set_cut(&self, one: usize, other: usize, is_cut: bool) {
         let pair = (one.min(other), one.max(other));
-        // The lock keeps the watcher from taking merged values for those of the partition.
+        // Lock first, so that the watcher never sees merged values while the link is still listed as cut.
         let cuts = &mut self.board().0.cuts;
         self.cluster().set_cut(number(one), number(other), is_cut);
         if is_cut {
