@@ -4,12 +4,14 @@
 //!
 //! | fixture | content |
 //! |---|---|
-//! | `dir` | a data directory with a snapshot, several incarnations, conflicts, and a torn write at the end of its log |
+//! | `folder` | a data directory with a snapshot, several incarnations, conflicts, and a torn write at the end of its log |
 //! | `link-accepted`, `link-dialled` | both directions of a replication link |
 //! | `backup`, `ranges`, `shared-log` | since format 5: a backup, a directory with three ranges, the files of NATS |
+//! | `elected` | since format 6: the directories of two voters and a witness, with decisions, a lock and an outbox |
 //!
 //! Each has all types of its release. A set never changes; `cargo xtask record` adds one.
 
+mod elected;
 mod link;
 mod record;
 
@@ -48,6 +50,11 @@ fn ranges_of_earlier_releases_open_whole() {
 }
 
 #[test]
+fn elected_homes_of_earlier_releases_keep_their_decisions() {
+    check_sets_with("elected", elected::check);
+}
+
+#[test]
 #[ignore = "needs nats-server"]
 fn shared_logs_of_earlier_releases_are_read_whole() {
     check_sets_with("shared-log", check_shared_log);
@@ -59,7 +66,7 @@ fn shared_logs_of_earlier_releases_are_read_whole() {
 fn a_set_that_this_release_records_opens_whole() {
     let set = TempDir::new();
     let format = record::all(&set.0);
-    for check in [check_directory, check_link, check_backup, check_ranges, check_shared_log] {
+    for check in [check_directory, check_link, check_backup, check_ranges, check_shared_log, elected::check] {
         check(&set.0);
     }
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {

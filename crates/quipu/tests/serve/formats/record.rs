@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::link::record_link;
-use super::{NOWHERE, copy_directory, open, replies};
+use super::{NOWHERE, copy_directory, elected, open, replies};
 use crate::nats::Nats;
 use crate::{Site, program, wait_for};
 
@@ -29,7 +29,7 @@ const LINKED: [[&str; 5]; 2] = [
 ];
 
 /// Conflicting commands for two sites during a partition.
-const PARTITIONED: [[&str; 12]; 2] = [
+const PARTITIONED: [[&str; 13]; 2] = [
     [
         "INCRBY likes 300000",
         "SET both paris",
@@ -43,6 +43,7 @@ const PARTITIONED: [[&str; 12]; 2] = [
         "SETBIT bits 20 1",
         "QUIPU.INCRBY once 100 ID shared",
         "APPEND long paris",
+        "HPEXPIREAT session 4102444800000 FIELDS 1 token",
     ],
     [
         "INCRBY likes 4000000",
@@ -57,6 +58,7 @@ const PARTITIONED: [[&str; 12]; 2] = [
         "SETBIT bits 21 1",
         "QUIPU.INCRBY once 100 ID shared",
         "XACK events workers 5-1",
+        "HPEXPIREAT session 4202444800000 FIELDS 1 token",
     ],
 ];
 
@@ -66,6 +68,7 @@ pub(super) fn all(set: &Path) -> u8 {
     backup(set);
     ranges(set);
     shared_log(set);
+    elected::record(set);
     format
 }
 
@@ -75,12 +78,12 @@ fn reads() -> impl Iterator<Item = &'static str> {
 }
 
 /// The same questions for database 0, whose content is in a snapshot, and for the one that [`fill_log`] writes.
-fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
+pub(super) fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
     ["SELECT 2"].into_iter().chain(reads()).chain(["SELECT 0"]).chain(reads())
 }
 
 /// Writes the content, and checks that the server accepts every command.
-fn fill(site: &Site, database: u8) {
+pub(super) fn fill(site: &Site, database: u8) {
     let mut client = site.client();
     client.until("SET lock holder NX", |reply| !reply.starts_with('-'));
     client.call(&format!("SELECT {database}"));
@@ -91,7 +94,7 @@ fn fill(site: &Site, database: u8) {
 }
 
 /// Writes the content into another database, so that the log after a snapshot has every kind of change, too.
-fn fill_log(site: &Site) {
+pub(super) fn fill_log(site: &Site) {
     fill(site, 1);
     site.client().expect(&[("SWAPDB 1 2", "+OK")]);
 }
@@ -144,7 +147,7 @@ fn linked_sites(set: &Path) -> u8 {
 }
 
 /// Waits until each site has all changes of the other one.
-fn until_equal(sites: [&Site; 2]) {
+pub(super) fn until_equal(sites: [&Site; 2]) {
     for (from, to) in [(0, 1), (1, 0)] {
         let token = sites[from].client().call("QUIPU.TOKEN").replace('"', "");
         assert_eq!(sites[to].client().call(&format!("QUIPU.READ-AFTER {token} 30000")), "+OK");
