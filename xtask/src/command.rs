@@ -2,21 +2,46 @@
 
 use std::ffi::OsStr;
 use std::panic::resume_unwind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
+
+use cargo_metadata::Message;
 
 /// The cargo that runs this chore, so that the toolchain stays the same.
 pub(crate) fn cargo(root: &Path) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root);
-    // These describe xtask itself. The build script of ring watches them, so everything above it would be compiled again.
+    forget_own_package(&mut cargo);
+    cargo
+}
+
+/// Removes the variables that describe xtask itself. The build script of ring watches them, so everything above it
+/// would be compiled again.
+pub(crate) fn forget_own_package(command: &mut Command) {
     let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for name in own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
-        cargo.env_remove(name);
+        command.env_remove(name);
     }
-    cargo
+}
+
+/// Runs a build of cargo, and returns the files of all its crates, in the order in which they were finished.
+pub(crate) fn compiled_files(build: &mut Command) -> Result<Vec<PathBuf>, String> {
+    build.arg("--message-format=json-render-diagnostics").stdin(Stdio::null()).stderr(Stdio::inherit());
+    let output = build.output().map_err(|error| cannot_run(build, &error))?;
+    if !output.status.success() {
+        return Err(format!("`{}` ended with {}", shown(build), output.status));
+    }
+
+    let mut files = Vec::new();
+    for message in Message::parse_stream(&output.stdout[..]) {
+        let message = message.map_err(|error| format!("cannot read cargo's messages: {error}"))?;
+        if let Message::CompilerArtifact(artifact) = message {
+            files.extend(artifact.filenames.into_iter().map(PathBuf::from));
+        }
+    }
+    Ok(files)
 }
 
 /// The number of cores that this process may use.

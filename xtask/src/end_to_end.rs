@@ -1,5 +1,4 @@
-//! Tests real processes in real time: the shipped counters, the nodes of `examples/nodes` in three other languages, and the example
-//! `examples/views`.
+//! Tests real processes in real time: the shipped counters, and the nodes of `examples/nodes` in three other languages.
 //!
 //! Each case has an expected exit code, so a harness that accepts everything fails too.
 
@@ -7,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::command::{run, run_quietly};
-use crate::views;
 
 /// A run of `quipu test --bin` and its expected verdict.
 struct Case {
@@ -140,7 +138,7 @@ const LONELY: &str = "target/xtask/lonely_counter";
 /// Number of parallel runs. Most of a run is waiting, but too many would compete for the processor.
 const AT_ONCE: usize = 3;
 
-/// Compiles the node in C, and runs every case and the example.
+/// Compiles the node in C, and runs every case.
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     compile(root)?;
     let numbered: Vec<(usize, &Case)> = (1..).zip(&CASES).collect();
@@ -155,7 +153,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             println!("    {}", verdict?);
         }
     }
-    views::check(root)
+    Ok(())
 }
 
 fn ended(running: std::thread::ScopedJoinHandle<'_, Result<String, String>>) -> Result<String, String> {

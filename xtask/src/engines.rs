@@ -10,6 +10,15 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     run(cargo(root).arg("run").args(example))
 }
 
+/// Step `engines`: the tests that need the clients of the engines, and then the real engines.
+pub(crate) fn check_all(root: &Path) -> Result<(), String> {
+    run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
+    // The program with this feature must not replace the one that other steps run.
+    let command_line = ["--package=quipu", "--features=engines", "--target-dir=target/engines"];
+    run(cargo(root).arg("test").args(command_line).args(["--test=cli", "engines::"]))?;
+    check(root)
+}
+
 /// Measures all engines and writes the page into `docs/compare`. Its figures depend on the machine and its load, so no
 /// check compares them with the committed page.
 pub(crate) fn report(root: &Path) -> Result<(), String> {

@@ -3,10 +3,21 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{answers_version, cargo, run};
+use crate::command::{answers_version, cargo, run, run_quietly};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
 const TARGETS: [&str; 6] = ["binary", "json", "resp", "log", "link", "rdb"];
+
+/// The compiler options with which libFuzzer measures coverage.
+const COVERAGE: [&str; 4] = [
+    "-Cpasses=sancov-module",
+    "-Cllvm-args=-sanitizer-coverage-level=3",
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
+    "-Cllvm-args=-sanitizer-coverage-pc-table",
+];
+
+/// The edges that a corpus must reach beyond an empty input. A target that checks nothing would pass otherwise.
+const MIN_NEW_EDGES: u64 = 1000;
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
 pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
@@ -23,6 +34,40 @@ pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
         "NOTHING FOUND: {} targets for {seconds} s each; fuzz/corpus contains the inputs that reached new code",
         TARGETS.len()
     ))
+}
+
+/// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus.
+pub(crate) fn replay(root: &Path) -> Result<(), String> {
+    // With an explicit target, build scripts are compiled without the instrumentation.
+    let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
+    let host = host.trim();
+    let mut build = cargo(&root.join("fuzz"));
+    build.args(["build", "--quiet", "--locked", "--target", host]).env("RUSTFLAGS", COVERAGE.join(" "));
+    run(&mut build)?;
+    unpack(root)?;
+
+    for target in TARGETS {
+        let program = root.join(format!("fuzz/target/{host}/debug/{target}"));
+        let idle = coverage(root, &program, &[])?;
+        let replayed = coverage(root, &program, &[&format!("corpus/{target}")])?;
+        println!("{target}: the corpus reaches {replayed} edges, an empty input {idle}");
+        if replayed < idle + MIN_NEW_EDGES {
+            return Err(format!(
+                "the corpus of `{target}` reaches too little code; does the target use its input?"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Runs a target once on each input of the corpus, and returns the number of covered edges.
+fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64, String> {
+    let mut fuzzer = Command::new(program);
+    fuzzer.current_dir(root.join("fuzz")).args(["-runs=0", "-timeout=60", "-artifact_prefix=target/"]);
+    let printed = run_quietly(fuzzer.args(corpus), &[0])?.printed;
+
+    let edges = printed.rsplit_once(" cov: ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+    edges.ok_or_else(|| format!("{printed}{} reports no coverage", program.display()))
 }
 
 /// Makes a folder of files from the archive of each target.
@@ -59,7 +104,7 @@ fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
     command
 }
 
-/// The program that packs and unpacks. It is not part of this crate, which has no dependencies.
+/// The program that packs and unpacks. It is not part of this crate, which must compile quickly.
 fn archives(root: &Path) -> Command {
     let mut command = cargo(root);
     command.args(["run", "--quiet", "--manifest-path", "fuzz/pack/Cargo.toml", "--"]);

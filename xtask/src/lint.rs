@@ -4,11 +4,10 @@
 //! Each check covers every file that Git tracks or does not ignore, so a new file needs no registration. Files that
 //! failed a check when it was introduced are listed in `xtask/lint/exempt`.
 //!
-//! The step needs no WebAssembly build: imports of generated modules have the type `any` here. `cargo xtask npm` and
-//! `cargo xtask web --test` run `tsc` with the generated types.
+//! The step needs no WebAssembly build: imports of generated modules have the type `any` here. The steps `npm`
+//! and `course` run `tsc` with the generated types.
 
 mod files;
-mod install;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,19 +15,18 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::command::run_quietly;
+use crate::tools::{self, GIT, NODE, NPM, PYTHON, Tool, python_program};
 use files::Check;
-pub(crate) use install::missing;
+
+pub(crate) const TOOLS: &[Tool] = &[GIT, NODE, NPM, PYTHON, Tool::NodeModules("web"), Tool::Python("lint")];
 
 /// The settings of ruff and mypy for all Python files.
 const PYPROJECT: &str = "examples/views/pyproject.toml";
 
 /// Installs the tools if necessary, and runs all checks. The error has the findings of every check that failed.
 pub(crate) fn check(root: &Path) -> Result<(), String> {
+    tools::ensure(root, TOOLS)?;
     let all = files::list(root)?;
-    for download in missing(root) {
-        println!("installing {download}");
-    }
-    install::ensure(root)?;
     let mut failures = Vec::new();
     for check in Check::ALL {
         let list = check.exempt_list();
@@ -59,15 +57,15 @@ fn commands(root: &Path, check: Check, files: &[&str]) -> Vec<Command> {
         if files.is_empty() { Vec::new() } else { vec![node] }
     };
     let ruff = |arguments: &[&str]| {
-        let mut ruff = Command::new(root.join(install::VENV).join("bin/ruff"));
+        let mut ruff = Command::new(python_program(root, "lint", "ruff"));
         ruff.args(arguments).args(["--no-cache", "--config"]).arg(root.join(PYPROJECT));
         ruff
     };
     let mypy = || {
-        let mut mypy = Command::new(root.join(install::VENV).join("bin/mypy"));
+        let mut mypy = Command::new(python_program(root, "lint", "mypy"));
         // An imported file may be exempt.
         mypy.args(["--strict", "--follow-imports=silent", "--python-version=3.11"]);
-        mypy.arg("--cache-dir").arg(root.join(install::VENV).join("cache"));
+        mypy.arg("--cache-dir").arg(root.join("target/mypy"));
         mypy.arg("--config-file").arg(root.join(PYPROJECT));
         mypy
     };

@@ -1,15 +1,13 @@
 //! Chores of the repository, run as `cargo xtask CHORE`.
 //!
 //! ```sh
-//! cargo xtask test                 # everything that continuous integration runs, in its order
-//! cargo xtask test format build    # only these steps
-//! cargo xtask tidy                 # only the rules about sizes and words
+//! cargo xtask test                 # builds and runs the tests
+//! cargo xtask check                # the rest of continuous integration
+//! cargo xtask test npm course      # only these steps
 //! ```
 //!
-//! All checks of continuous integration run with one command. It prints each step before it starts and the time that it
-//! took. It stops at the first failure, which its last line and its exit code report.
-//!
-//! The crate has no dependencies, so that it compiles quickly on a fresh clone.
+//! Both commands print each step before it starts, and the time that it took. They start no further step after a failure,
+//! which the last line and the exit code report.
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command line talks to people")]
 
@@ -20,9 +18,6 @@ mod bench_crdt;
 mod bench_pauses;
 #[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 mod bench_server;
-mod binaries;
-mod browser;
-mod checksums;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
 mod clients;
 mod command;
@@ -30,6 +25,7 @@ mod determinism;
 mod dist;
 mod end_to_end;
 mod engines;
+mod example;
 mod failover;
 mod fuzz;
 mod growth;
@@ -37,29 +33,36 @@ mod growth;
 mod jobs;
 mod lessons;
 mod lint;
+mod macos;
 mod museum;
 mod mutants;
 mod npm;
 mod packages;
+mod passed;
 mod proofs;
 mod quick;
 mod readme;
 mod record;
 mod releases;
 mod runtimes;
+mod rust_tests;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
 mod sentinel;
 mod soak;
 mod steps;
 mod study;
 mod tidy;
+mod toolchain;
 mod tools;
+mod tree;
 mod views;
 mod wasm;
 mod web;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+use steps::Suite;
 
 const HELP: &str = "\
 Chores of the Quipu repository.
@@ -69,8 +72,12 @@ Usage: cargo xtask <CHORE> [--yes]
 A chore lists the programs that it will install, and asks first on a terminal. --yes answers in advance.
 
 Chores:
-  test [STEP]...  Run every check, or only the given steps; stop at the first failure
-  test --all      Also run the steps for releases
+  test            Build and run the tests. Installs nothing, and names the tests that lack a tool; with the environment
+                  variable CI, that is a failure
+  setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
+  check           Run the rest of continuous integration: linters, proofs, JavaScript, macOS, earlier releases
+  test STEP...    Run only these steps, of any of the lists below
+  test --all      Run `test`, `check` and the long steps (hours)
   test quick      Check format, lints and tests of the packages that changed since the last commit
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
@@ -110,11 +117,9 @@ Chores:
   dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's folder;
                   `dist --try` also installs the package in a fresh Debian, and starts the server there
   record          Record what the last commit offers and stores, so that later commits keep it: once for each release
-  npm             Build the npm package for JavaScript, and test it in Node and Chromium; `npm --bundlers` also tests it in
-                  fresh projects with Vite, webpack, esbuild, Rollup and TypeScript (3 to 10 minutes)
+  npm             Build the tarball of the npm package; compiles no server, and runs no test
   example NAME    Build and start the example `shop` or `notes`: two pages at two sites, which also work offline
-  web             Build the course in the browser, which `quipu learn --open` shows; `web --test` also tests it
-                  (20 minutes)
+  web             Build the course in the browser, which `quipu learn --open` shows
   lint            Run ESLint, tsc, ruff and mypy
   tidy            Check file sizes, links between pages, and forbidden words
   help            Print this text
@@ -123,9 +128,9 @@ Chores:
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo xtask test                      All checks; .ci/run calls this
+  cargo xtask setup && cargo xtask test All tests
   cargo xtask test quick                Before a commit
-  cargo xtask test build determinism    After a change to the simulator
+  cargo xtask test determinism          After a change to the simulator
   cargo xtask bench harness             On a quiet machine
   cargo xtask bench crdt --quick        A first overview: under 2 minutes once it is built
   cargo xtask growth                    After a change to a data type
@@ -155,15 +160,14 @@ fn main() -> ExitCode {
         return failover(rest);
     }
     if words == ["help"] || words.iter().any(|word| matches!(*word, "-h" | "--help")) {
-        print!("{HELP}{}\n{EXAMPLES}", steps::help());
+        print!("{HELP}{}{EXAMPLES}", steps::help());
         return ExitCode::SUCCESS;
     }
     match words.as_slice() {
         ["test", "quick"] => exit_code(quick::check(&root())),
-        ["test", names @ ..] => match steps::select(names) {
-            Ok(selected) => exit_code(steps::run_all(&root(), &selected)),
-            Err(message) => usage_error(&message),
-        },
+        ["test", names @ ..] => run_steps(Suite::Test, names),
+        ["check", names @ ..] => run_steps(Suite::Check, names),
+        ["setup"] => exit_code(setup(&root())),
         ["bench", "harness"] => {
             exit_code(steps::build_release(&root()).and_then(|()| bench::harness(&root())))
         }
@@ -193,17 +197,30 @@ fn main() -> ExitCode {
         ["dist"] => exit_code(dist::make(&root())),
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),
         ["record"] => exit_code(record::release(&root())),
-        ["npm"] => exit_code(npm::check(&root(), false)),
-        ["npm", "--bundlers"] => exit_code(npm::check(&root(), true)),
-        ["example", name @ ("shop" | "notes")] => exit_code(browser::example(&root(), name)),
+        ["npm"] => exit_code(npm::tarball(&root())),
+        ["npm", "--bundlers"] => run_steps(Suite::Test, &["npm", "bundlers"]),
+        ["example", name @ ("shop" | "notes")] => exit_code(example::start(&root(), name)),
         ["example", ..] => usage_error("the examples are `shop` and `notes`"),
         ["web"] => exit_code(web::build(&root())),
-        ["web", "--test"] => exit_code(web::test(&root())),
+        ["web", "--test"] => run_steps(Suite::Test, &["full-course"]),
         ["lint"] => exit_code(lint::check(&root()).map(|()| "no findings".to_owned())),
         ["tidy"] => exit_code(tidy::check(&root())),
         [] => usage_error("no chore given"),
         other => usage_error(&format!("unknown chore `{}`", other.join(" "))),
     }
+}
+
+fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
+    let is_ci = std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
+    match steps::select(default, names) {
+        Ok(selected) => exit_code(steps::run_steps(&root(), &selected, is_ci || names == ["--all"])),
+        Err(message) => usage_error(&message),
+    }
+}
+
+fn setup(root: &Path) -> Result<String, String> {
+    tools::ensure(root, &steps::test_tools(root)?)?;
+    Ok("all tools of `cargo xtask test` are present".to_owned())
 }
 
 fn bench_crdt(arguments: &[&str]) -> ExitCode {

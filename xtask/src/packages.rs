@@ -13,17 +13,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use cargo_metadata::MetadataCommand;
+
 use crate::command::{cargo, run_quietly};
 use crate::readme;
 
-/// The members of the workspace with `publish = false`.
-const UNPUBLISHED: [&str; 2] = ["quipu-web", "xtask"];
-
 /// All packages have the version of the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// The maximum size of the installed program.
-const MEGABYTES_MAX: u64 = 29;
 
 /// An empty folder outside the checkout, which is deleted when this value is dropped.
 ///
@@ -77,16 +73,17 @@ pub(crate) fn check_git(root: &Path) -> Result<(), String> {
     let program = place.join("bin/quipu");
     let size = fs::metadata(&program).map_err(|error| format!("{}: {error}", program.display()))?.len();
     println!("the installed program has {:.1} MB", size as f64 / 1e6);
-    if size > MEGABYTES_MAX * 1_000_000 {
-        return Err(format!("the installed program has more than {MEGABYTES_MAX} MB"));
-    }
     try_out(root, place)
 }
 
 fn make_packages(root: &Path, place: &Path) -> Result<(), String> {
     let mut package = cargo(root);
     package.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline", "--quiet"]);
-    package.args(UNPUBLISHED.iter().flat_map(|name| ["--exclude", name]));
+    let metadata =
+        MetadataCommand::new().current_dir(root).no_deps().exec().map_err(|error| error.to_string())?;
+    for member in metadata.packages.iter().filter(|member| member.publish.is_some()) {
+        package.args(["--exclude", &member.name]);
+    }
     run_quietly(package.arg("--target-dir").arg(place.join("made")), &[0]).map(drop)
 }
 

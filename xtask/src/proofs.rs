@@ -15,14 +15,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::checksums::Inputs;
 use crate::command::{cores, run_quietly, shown};
-use crate::tools;
+use crate::passed::Passed;
+use crate::tools::{self, Tool};
 use listing::Listed;
 use source::{Declared, Source};
 
-/// The required programs of Coq. All are in the Debian package `coq`.
-const PROGRAMS: [tools::Program; 3] = [("coqc", "coq"), ("coqdep", "coq"), ("coqchk", "coq")];
+/// Coq, whose package also has `coqdep` and `coqchk`.
+pub(crate) const COQ: Tool = Tool::Debian("coqc", "coq");
 
 /// The options that define the library name, as in `From Quipu Require Import Lattice.`
 const LIBRARY: [&str; 3] = ["-Q", ".", "Quipu"];
@@ -32,7 +32,7 @@ const SPECIFICATION: &str = "specification.json";
 
 /// Checks all proofs. Returns the last line to print.
 pub(crate) fn check(root: &Path) -> Result<String, String> {
-    tools::ensure_programs(&PROGRAMS)?;
+    tools::ensure(root, &[COQ])?;
     let sources = read_all(&root.join("proofs"))?;
     let flaws: Vec<String> = sources.iter().flat_map(Source::flaws).collect();
     if !flaws.is_empty() {
@@ -49,7 +49,6 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
     }
     recheck(&folder, &sources)?;
     compare(&root.join("proofs"), &folder)?;
-    inputs(root)?.remember()?;
     Ok(format!(
         "{} files checked by coqc and coqchk, the extracted specification equals the committed one; {}",
         sources.len(),
@@ -57,36 +56,22 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
     ))
 }
 
-/// Checks all proofs, unless the folder has not changed since the last check.
+/// Checks all proofs, unless the same files have passed on this machine with the same Coq.
 pub(crate) fn check_if_changed(root: &Path) -> Result<(), String> {
-    if inputs(root)?.are_unchanged() {
-        println!("unchanged since the last check with Coq; `cargo xtask proofs` checks every proof again");
+    let version = run_quietly(Command::new("coqc").arg("--version"), &[0])?.printed;
+    let passed = Passed::new(root, &["proofs"], &version)?;
+    if passed.is_recorded() {
+        println!("these proofs have passed on this machine; `cargo xtask proofs` checks them again");
         return Ok(());
     }
-    step(root)
-}
 
-/// The programs that [`check_if_changed`] needs.
-pub(crate) fn programs(root: &Path) -> &'static [tools::Program] {
-    if inputs(root).is_ok_and(|inputs| inputs.are_unchanged()) { &[] } else { &PROGRAMS }
-}
-
-/// The proofs and the specification that is extracted from them.
-fn inputs(root: &Path) -> Result<Inputs, String> {
-    let directory = root.join("proofs");
-    let sources = read_all(&directory)?;
-    let files = [SPECIFICATION.to_owned()].into_iter().chain(sources.iter().map(Source::file)).collect();
-    Ok(Inputs { directory, files })
-}
-
-/// Like [`check`], as a step of `cargo xtask test`.
-pub(crate) fn step(root: &Path) -> Result<(), String> {
-    check(root).map(|line| println!("{line}"))
+    println!("{}", check(root)?);
+    passed.record()
 }
 
 /// Compiles the proofs and replaces the committed specification by the extracted one.
 pub(crate) fn bless(root: &Path) -> Result<String, String> {
-    tools::ensure_programs(&PROGRAMS)?;
+    tools::ensure(root, &[COQ])?;
     let sources = read_all(&root.join("proofs"))?;
     let folder = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();

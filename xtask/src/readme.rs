@@ -1,11 +1,11 @@
-//! Step `readme`: runs the first command of the README and the Rust programs of the documentation, and checks their output.
+//! Steps `readme` and `first-run`: run the first command of the README and the Rust programs of the documentation, and check their output.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::binaries;
-use crate::command::{cargo, run_quietly};
+use crate::command::{cargo, run, run_quietly};
+use crate::rust_tests;
 use crate::steps::QUIPU;
 
 /// The beginning of each program.
@@ -30,7 +30,7 @@ quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
 
 /// Runs the first command, and the programs with the library that the step `build` has compiled.
 pub(crate) fn check(root: &Path) -> Result<(), String> {
-    let library = binaries::library(root, "quipu_crdt")?;
+    let library = rust_tests::library(root, "quipu_crdt")?;
     check_programs(root, |directory| {
         let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
         rustc.current_dir(directory).args(["--edition=2024", "--deny=warnings", "src/main.rs", "-o", "shop"]);
@@ -69,12 +69,34 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command, String
     Ok(())
 }
 
-/// Runs the README's first `quipu test` in `directory`, and looks for each line of the output that it shows.
+/// Runs the README's first command as written, and then the tests of that build, which lacks the server.
+pub(crate) fn check_first_run(root: &Path) -> Result<(), String> {
+    check_output(root, cargo(root).arg("quipu"))?;
+    run(cargo(root).args(["build-counter", "--quiet"]))?;
+
+    let mut tests = cargo(root);
+    tests.args([
+        "test",
+        "--quiet",
+        "--locked",
+        "--profile=quick",
+        "--package=quipu",
+        "--no-default-features",
+    ]);
+    run(tests.args(["--test=cli", "without_server::"]))
+}
+
+/// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.
 pub(crate) fn check_first_test(root: &Path, quipu: &Path, directory: &Path) -> Result<(), String> {
+    check_output(root, Command::new(quipu).current_dir(directory))
+}
+
+/// Runs `quipu` with the arguments of the README's first command, and looks for each line of the output that it shows.
+fn check_output(root: &Path, quipu: &mut Command) -> Result<(), String> {
     let readme = read(root, "README.md")?;
-    let (command, expected) = first_test(&readme).ok_or("README.md shows no `quipu test` with its output")?;
-    let mut test = Command::new(quipu);
-    let printed = run_quietly(test.current_dir(directory).args(command.split(' ').skip(1)), &[0])?.printed;
+    let (arguments, expected) =
+        first_test(&readme).ok_or("README.md shows no `cargo quipu` with its output")?;
+    let printed = run_quietly(quipu.args(arguments.split(' ')), &[0])?.printed;
     match expected.lines().find(|line| !printed.contains(line)) {
         Some(line) => Err(format!("{printed}README.md shows another line: {line}")),
         None => Ok(()),
@@ -91,10 +113,10 @@ fn program_in(page: &str) -> Option<&str> {
     Some(&page[from..from + length])
 }
 
-/// The first command of the README that runs a test, and the output that follows.
+/// The arguments of the README's first command, and the output that follows.
 fn first_test(readme: &str) -> Option<(&str, &str)> {
-    let from = readme.find("\nquipu test ")? + 1;
-    let (command, rest) = readme[from..].split_once('\n')?;
+    let (_, rest) = readme.split_once("\ncargo quipu ")?;
+    let (command, rest) = rest.split_once('\n')?;
     let (_, output) = rest.split_once("```text\n")?;
     Some((command, output.split_once("```")?.0))
 }
@@ -113,8 +135,8 @@ mod tests {
 
     #[test]
     fn the_first_test_is_a_command_with_its_output() {
-        let readme = "```sh\nquipu test -w x\n```\n\n```text\nfine\nagain\n```\nmore";
-        assert_eq!(first_test(readme), Some(("quipu test -w x", "fine\nagain\n")));
+        let readme = "```sh\ncargo quipu test -w x\n```\n\n```text\nfine\nagain\n```\nmore";
+        assert_eq!(first_test(readme), Some(("test -w x", "fine\nagain\n")));
         assert_eq!(first_test("quipu serve"), None);
     }
 }

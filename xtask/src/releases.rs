@@ -7,36 +7,42 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::command::{cargo, run, run_quietly};
-use crate::tools::TOOLS;
+use crate::rust_tests;
+use crate::tools::{self, GIT, Tool};
 
-/// The last release with an older format than today's. The tests find it as `quipu-a41cb8c`.
-pub(crate) const OLDER_FORMAT: &str = "a41cb8c";
+/// The oldest release. Some tests find its program among the tools, as `quipu-a41cb8c`.
+const OLDEST: &str = "a41cb8c";
 
-/// The latest release.
-pub(crate) const LATEST: &str = "b6876d5";
+/// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
+const PREVIOUS: [&str; 2] = ["b6876d5", "1318f10"];
 
-/// Describes the build that [`provide`] would start.
-pub(crate) fn missing(root: &Path, commit: &str) -> Option<String> {
-    let cached = cached(root, commit);
-    (!cached.exists()).then(|| format!("the release {commit} of Quipu, built into {}", cached.display()))
+pub(crate) const TOOLS: &[Tool] =
+    &[GIT, Tool::Release(OLDEST), Tool::Release(PREVIOUS[0]), Tool::Release(PREVIOUS[1])];
+
+/// Step `upgrade`.
+pub(crate) fn check_upgrades(root: &Path) -> Result<(), String> {
+    PREVIOUS.iter().try_for_each(|commit| {
+        run(rust_tests::runner(root)?.arg("upgrade::").env("QUIPU_PREVIOUS", program(root, commit)))
+    })
 }
 
-/// Puts the program of a release among the tools, and returns its path.
-pub(crate) fn provide(root: &Path, commit: &str) -> Result<PathBuf, String> {
+/// The path of a release's program among the tools.
+pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
+    root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))
+}
+
+/// The path of a release's program in the cache.
+pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
+    tools::cache(root).join(format!("releases/quipu-{commit}-{}", std::env::consts::ARCH))
+}
+
+/// Puts the program of a release among the tools.
+pub(crate) fn provide(root: &Path, commit: &str) -> Result<(), String> {
     let cached = cached(root, commit);
     if !cached.exists() {
         build(root, commit, &cached)?;
     }
-    let provided = root.join(TOOLS).join(format!("bin/quipu-{commit}"));
-    if !provided.exists() {
-        copy(&cached, &provided)?;
-    }
-    Ok(provided)
-}
-
-fn cached(root: &Path, commit: &str) -> PathBuf {
-    let cache = std::env::home_dir().map_or_else(|| root.join("target"), |home| home.join(".cache/quipu"));
-    cache.join(format!("releases/quipu-{commit}-{}", std::env::consts::ARCH))
+    copy(&cached, &program(root, commit))
 }
 
 fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
@@ -60,10 +66,11 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
         "--target-dir",
         "built",
     ]);
-    // The tests only need the server, so nothing is optimized.
-    for package in ["quipu-sim", "quipu-node", "quipu-study", "serde_json"] {
-        build.arg("--config").arg(format!("profile.dev.package.{package}.opt-level=0"));
+    // The tests only need the server, so nothing is optimized. Cargo only warns about a package that a release lacks.
+    for package in ["crdt", "harness", "lua", "node", "sim", "site", "store", "study"] {
+        build.arg("--config").arg(format!("profile.dev.package.quipu-{package}.opt-level=0"));
     }
+    build.args(["--config", "profile.dev.package.serde_json.opt-level=0"]);
     run(build.env("CARGO_PROFILE_DEV_DEBUG", "none").env("CARGO_INCREMENTAL", "0"))?;
     copy(&sources.join("built/debug/quipu"), program)?;
     fs::remove_dir_all(&sources).map_err(|error| format!("cannot remove {}: {error}", sources.display()))

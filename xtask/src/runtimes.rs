@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::command::{cargo, run, run_quietly};
 use crate::steps::QUIPU;
+use crate::tools;
 
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
 const OUTPUT: &str = "target/xtask/runtimes";
@@ -52,8 +52,8 @@ fn check_rust(root: &Path) -> Result<(), String> {
 
 /// Runs `quipu test --virtual`, and checks its exit code and its output.
 fn test(root: &Path, options: &str, code: i32, says: &str) -> Result<(), String> {
-    let mut command = Command::new(root.join(QUIPU));
-    command.current_dir(root).args(["test", "--virtual", "--out", OUTPUT]).args(options.split(' '));
+    let mut command = tools::command(root, root.join(QUIPU))?;
+    command.args(["test", "--virtual", "--out", OUTPUT]).args(options.split(' '));
     let printed = run_quietly(&mut command, &[code])?.printed;
     if printed.contains(says) {
         Ok(())

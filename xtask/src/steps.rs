@@ -1,20 +1,19 @@
-//! The steps of `cargo xtask test`: their names, their order, their announcement and their timing.
+//! The steps of `cargo xtask test` and `cargo xtask check`: their names, their order and their tools.
+
+mod run;
 
 use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::thread;
-use std::time::Instant;
 
-use crate::checksums::Inputs;
-use crate::command::{cargo, cores, run};
-use crate::tools::Plan;
+use crate::command::{cargo, run};
+use crate::toolchain::{MACOS, WASM};
+use crate::tools::{self, CC, CHROMIUM, GIT, GO, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::{
-    binaries, browser, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, runtimes,
-    soak, study, web,
+    clients, determinism, end_to_end, engines, failover, fuzz, jobs, lessons, lint, macos, museum, npm,
+    packages, proofs, readme, releases, runtimes, rust_tests, sentinel, soak, study, views, web,
 };
+pub(crate) use run::{run as run_steps, test_tools};
 
 /// The program that the step `build` makes.
 pub(crate) const QUIPU: &str = "target/debug/quipu";
@@ -24,232 +23,202 @@ pub(crate) const QUIPU: &str = "target/debug/quipu";
 pub(crate) struct Step {
     name: &'static str,
     what: &'static str,
+    tools: &'static [Tool],
     check: fn(&Path) -> Result<(), String>,
 }
 
-/// The step that runs beside those after it.
-const TESTS: &str = "tests";
-
-const fn step(name: &'static str, what: &'static str, check: fn(&Path) -> Result<(), String>) -> Step {
-    Step { name, what, check }
+/// A group of steps. Every test of the repository belongs to one.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Suite {
+    /// The README's test command. It needs neither Git nor root, and installs nothing.
+    Test,
+    /// The rest of continuous integration: linters, proofs, other targets and earlier releases.
+    Check,
+    /// The steps that only `--all` runs. Each takes minutes.
+    Long,
 }
 
-/// The steps of every run. Those that mostly wait for real processes start early, beside the tests.
-const ALWAYS: [Step; 14] = [
-    step("tools", "List what the steps lack, ask on a terminal, and install it", tools),
-    step("format", "cargo fmt --check", format),
-    step("build", "Compile all tests and programs with Clippy; fail on any warning", binaries::build),
-    step(
-        TESTS,
-        "Run the tests of the workspace, also the ignored ones, beside the next steps",
-        binaries::run,
-    ),
-    step(
-        "end-to-end",
-        "Judge real processes: maelstrom-counter, examples/nodes, examples/views",
-        end_to_end::check,
-    ),
-    step(
-        "browser",
-        "Test the JavaScript client in Node and Chromium; its states and examples if they have changed",
-        browser::check_if_changed,
-    ),
-    step("lint", "ESLint, tsc, ruff and mypy", lint::check),
-    step(
-        "promises",
-        "Compare public items, flags, settings and npm classes with each release",
-        binaries::promises,
-    ),
-    step("features", "Clippy without features, and on the engine clients if they have changed", features),
-    step("proofs", "Check every proof with Coq, if proofs/ has changed", proofs::check_if_changed),
-    step("rates", "Measure the failure rates of the wrong counters, and compare with the reference", rates),
-    step("course", "Run the course in the browser with Node, and compare it with the program", web::check),
-    step(
-        "determinism",
-        "Run seeds twice in virtual time, and compare the files byte for byte",
-        determinism::check,
-    ),
-    step("readme", "Run the README's first command, and the Rust programs of the docs", readme::check),
+impl Suite {
+    const ALL: [Self; 3] = [Self::Test, Self::Check, Self::Long];
+
+    fn steps(self) -> &'static [Step] {
+        match self {
+            Self::Test => TEST,
+            Self::Check => CHECK,
+            Self::Long => LONG,
+        }
+    }
+}
+
+const fn step(
+    name: &'static str,
+    what: &'static str,
+    tools: &'static [Tool],
+    check: fn(&Path) -> Result<(), String>,
+) -> Step {
+    Step { name, what, tools, check }
+}
+
+const BUILD: Step = step("build", "Compile all tests and programs", &[], rust_tests::build);
+const TESTS: Step = step("tests", "Run the tests of the workspace", &[], rust_tests::check);
+
+const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
+const NPM_MODULES: Tool = Tool::NodeModules("npm");
+const WEB_MODULES: Tool = Tool::NodeModules("web");
+const NPM_TOOLS: &[Tool] = &[NODE, NPM, CHROMIUM, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)];
+
+#[rustfmt::skip]
+const TEST: &[Step] = &[
+    BUILD,
+    TESTS,
+    step("end-to-end", "Test real processes: maelstrom-counter and examples/nodes",
+        &[CC, NODE, PYTHON], end_to_end::check),
+    step("views", "Count the events of examples/views while its consumers are killed",
+        &[NATS, PYTHON, PYTHON_CLIENTS], views::check),
+    step("doctests", "Run the examples in the documentation", &[], rust_tests::check_doctests),
+    step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates),
+    step("page", "Compare the committed page of the course with its sources and the program",
+        &[NODE], web::check_committed),
+    step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check),
+    step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check),
 ];
 
-/// The additional steps of `--all`, for releases. Each takes minutes.
-const RELEASE: [Step; 15] = [
-    step(
-        "lessons",
-        "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
-        lessons::check,
-    ),
-    step("runtimes", "Run a Go and a Rust program in virtual time; needs Go", runtimes::check),
-    step(
-        "examples",
-        "Build the npm package, and run all tests of the client, changed or not",
-        browser::check,
-    ),
-    step("study", "Compare docs/compare with the report of `quipu compare`", study::check),
-    step("clippy", "Clippy on all targets with all features", clippy),
-    step("docs", "cargo doc on all crates, with warnings denied; `promises` covers the public ones", docs),
-    step("engines", "The tests of quipu-engines, with the clients of all engines", engines),
-    step("packages", "Install quipu from its packages outside this directory, and try it", packages::check),
-    step(
-        "release",
-        "Build the optimized program, and compare its runs with those of `determinism`",
-        determinism::check_release,
-    ),
-    step(
-        "install",
-        "Install the last commit with `cargo install --git`, try it, and check its size",
-        packages::check_git,
-    ),
-    step("upgrade", "Upgrade a cluster of the latest release, one site at a time and under load", upgrade),
-    step(
-        "soak",
-        "Ten minutes of BullMQ and rate limiters on two sites, with flat memory, disk and CPU time",
-        soak::check,
-    ),
-    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", laws),
-    step(
-        "seeds",
-        "30 times as many seeds of the built-in nodes, 1,000 of each fault class of the server",
-        seeds,
-    ),
-    step("all-proofs", "Check every proof with Coq, changed or not", proofs::step),
+/// The longest steps come first, so that the last ones end together.
+#[rustfmt::skip]
+const CHECK: &[Step] = &[
+    step("format", "cargo fmt --check", &[], format),
+    step("workflows", "actionlint on .github/workflows", &[Tool::Conda("actionlint")], workflows),
+    step("clippy", "Clippy on all targets, with all features and with none", &[], clippy),
+    step("course", "Build the course, and test it in Node and Chromium",
+        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM)], web::check),
+    step("npm", "Build the npm package, and test it in Node and Chromium", NPM_TOOLS, npm::check),
+    step("macos", "Compile the workspace and its tests for macOS",
+        &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
+    step("proofs", "Check the proofs with Coq, unless these have passed here before",
+        &[proofs::COQ], proofs::check_if_changed),
+    step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay),
+    step("first-run", "Run the README's first command, which builds without the server",
+        &[], readme::check_first_run),
+    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], promises),
+    step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check),
+    step("runtimes", "Run a Go and a Rust program in virtual time", &[GO, NODE], runtimes::check),
+    step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
+        releases::TOOLS, releases::check_upgrades),
+    step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
+];
+
+#[rustfmt::skip]
+const LONG: &[Step] = &[
+    step("release", "Build the optimized program, and compare its runs with those of `determinism`",
+        &[], determinism::check_release),
+    step("lessons", "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
+        &[PYTHON], lessons::check),
+    step("full-course", "All tests of the course: every program in every task, and Firefox",
+        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM),
+            Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),
+            Tool::Conda("geckodriver")],
+        web::check_all),
+    step("bundlers", "Install the npm package in a fresh project of each bundler", NPM_TOOLS, npm::check_bundlers),
+    step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),
+    step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
+    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks),
+    step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),
+    step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
+    step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git),
+    step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
+        &[], |root| with_both_homes(root, clients::table)),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::table)),
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::table(root, &[]))),
+    step("failover", "Run `quipu test` against an elected home under faults",
+        &[], |root| print(failover::table(failover::Options::parse(root, &[])?))),
+    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check),
+    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws),
+    step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds),
+    step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[]))),
+    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root))),
 ];
 
 /// The part of the help that lists the steps.
 pub(crate) fn help() -> String {
-    let table = |steps: &[Step]| {
-        steps.iter().fold(String::new(), |text, step| format!("{text}  {:<16}{}\n", step.name, step.what))
-    };
-    format!(
-        "Steps of `test`, in their order:\n{}\nAdditional steps of `test --all`:\n{}",
-        table(&ALWAYS),
-        table(&RELEASE)
-    )
-}
-
-/// The steps selected by the words after `test`, in their fixed order. No word selects the steps of every run, `--all`
-/// selects all steps.
-pub(crate) fn select(words: &[&str]) -> Result<Vec<Step>, String> {
-    let all = || ALWAYS.into_iter().chain(RELEASE);
-    match words {
-        [] => Ok(ALWAYS.to_vec()),
-        ["--all"] => Ok(all().collect()),
-        names => match names.iter().find(|name| all().all(|step| step.name != **name)) {
-            Some(unknown) => Err(format!("unknown step `{unknown}` of `test`")),
-            None => Ok(all().filter(|step| names.contains(&step.name)).collect()),
-        },
+    let mut text = String::new();
+    for (suite, title) in Suite::ALL.into_iter().zip(["`test`", "`check`", "`test --all`, after both"]) {
+        let _ = writeln!(text, "Steps of {title}:");
+        for step in suite.steps() {
+            let _ = writeln!(text, "  {:<16}{}", step.name, step.what);
+        }
+        text.push('\n');
     }
+    text
 }
 
-/// Runs the steps and stops at the first failure. Returns the last text to print, with the time of each step.
+/// Selects the steps that `words` name, all steps for `--all`, or those of `default` if there is no word.
 ///
-/// The step `tests` runs beside those after it. They need different programs, and often wait.
-#[expect(clippy::disallowed_methods, reason = "chores run in real time, and say how long they took")]
-pub(crate) fn run_all(root: &Path, steps: &[Step]) -> Result<String, String> {
-    let begin = Instant::now();
-    let (first, rest) =
-        steps.split_at(steps.iter().position(|step| step.name == TESTS).unwrap_or(steps.len()));
-    let (tests, beside) = rest.split_at(rest.len().min(1));
-    let run = Run { root, table: Mutex::default(), failed: AtomicBool::new(false) };
-    for step in first {
-        run.check(step);
+/// The step `build` is always selected, because most steps run what it has compiled.
+pub(crate) fn select(default: Suite, words: &[&str]) -> Result<Vec<(Suite, Step)>, String> {
+    let in_suite = |suite: Suite| suite.steps().iter().map(move |step| (suite, *step));
+    let mut steps: Vec<_> = Suite::ALL.into_iter().flat_map(in_suite).collect();
+    if words == ["--all"] {
+        return Ok(steps);
     }
-    let next = AtomicUsize::new(0);
-    let work = || {
-        while let Some(step) = beside.get(next.fetch_add(1, Ordering::Relaxed)) {
-            run.check(step);
-        }
-    };
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            for step in tests {
-                run.check(step);
-            }
-            work();
-        });
-        for _ in 1..cores() / 4 {
-            scope.spawn(work);
-        }
-        work();
+    if let Some(unknown) = words.iter().find(|word| steps.iter().all(|(_, step)| step.name != **word)) {
+        return Err(format!("unknown step `{unknown}`"));
+    }
+
+    steps.retain(|(suite, step)| {
+        let is_selected = if words.is_empty() { *suite == default } else { words.contains(&step.name) };
+        is_selected || step.name == BUILD.name
     });
-    let mut table = run.table.into_inner().unwrap_or_default();
-    let time = begin.elapsed().as_secs_f64();
-    if run.failed.into_inner() {
-        Err(table)
-    } else {
-        let _ = write!(table, "PASSED: {} steps in {time:.1} s", steps.len());
-        Ok(table)
-    }
+    Ok(steps)
 }
 
-/// The state of a run: a table of the steps so far, and whether one of them has failed.
-struct Run<'a> {
-    root: &'a Path,
-    table: Mutex<String>,
-    failed: AtomicBool,
-}
-
-impl Run<'_> {
-    /// Runs a step, unless one has failed.
-    #[expect(clippy::disallowed_methods, reason = "chores run in real time, and say how long they took")]
-    fn check(&self, step: &Step) {
-        if self.failed.load(Ordering::Relaxed) {
-            return;
-        }
-        println!("==> {}: {}", step.name, step.what);
-        let begin = Instant::now();
-        let outcome = (step.check)(self.root);
-        let line = format!("{:>8.1} s  {}", begin.elapsed().as_secs_f64(), step.name);
-        println!("<== {}", line.trim_start());
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = writeln!(table, "{line}");
-        if let Err(message) = outcome {
-            self.failed.store(true, Ordering::Relaxed);
-            let _ = writeln!(table, "{message}\nFAILED: step `{}`; later steps did not run", step.name);
-        }
-    }
-}
-
-/// Provides everything that the steps of every run need.
-fn tools(root: &Path) -> Result<(), String> {
-    let mut downloads = lint::missing(root);
-    downloads.extend(releases::missing(root, releases::OLDER_FORMAT));
-    Plan::for_tests(root).with_programs(proofs::programs(root)).with_downloads(downloads).carry_out(root)?;
-    releases::provide(root, releases::OLDER_FORMAT).map(drop)
-}
+/// The manifests of the workspace, and of the others in this repository.
+const WORKSPACES: [&str; 5] =
+    ["Cargo.toml", "bench/Cargo.toml", "fuzz/Cargo.toml", "npm/Cargo.toml", "web/bindgen/Cargo.toml"];
 
 fn format(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["fmt", "--check"]))?;
-    let others = ["bench/Cargo.toml", "npm/Cargo.toml", "web/bindgen/Cargo.toml"];
-    others.iter().try_for_each(|other| run(cargo(root).args(["fmt", "--check", "--manifest-path", other])))
+    WORKSPACES.iter().try_for_each(|manifest| {
+        let directory = root.join(manifest).with_file_name("");
+        run(cargo(&directory).args(["fmt", "--check"]))
+    })
 }
 
-const DENY: [&str; 3] = ["--", "-D", "warnings"];
-
-/// Lints the code that the step `build` does not compile.
-///
-/// The clients of the engines are a third of all dependencies, so their code is only checked after a change.
-fn features(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["clippy", "--quiet", "--package", "quipu-crdt"]).args(DENY))?;
-    if engine_code(root)?.are_unchanged() {
-        println!(
-            "the engine clients are unchanged since the last check; `cargo xtask test clippy` checks them"
-        );
-        return Ok(());
-    }
-    clippy(root)
+fn workflows(root: &Path) -> Result<(), String> {
+    // Without file names, actionlint needs a Git repository.
+    run(tools::command(root, "actionlint")?.args(crate::tree::files(root, ".github/workflows")?))
 }
 
 fn clippy(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["clippy", "--workspace", "--all-targets", "--all-features"]).args(DENY))?;
-    engine_code(root)?.remember()
+    let selections: [&[&str]; 3] = [
+        &["--workspace", "--all-targets", "--all-features"],
+        &["--package=quipu", "--all-targets", "--no-default-features"],
+        &["--package=quipu-crdt"],
+    ];
+    selections.into_iter().try_for_each(|selection| {
+        // With a directory of its own, it blocks no other step.
+        let options = ["clippy", "--quiet", "--locked", "--target-dir=target/clippy"];
+        run(cargo(root).args(options).args(selection).args(["--", "-D", "warnings"]))
+    })
 }
 
-/// The files with code that only the feature `engines` compiles.
-fn engine_code(root: &Path) -> Result<Inputs, String> {
-    let command_line = ["../quipu/src/commands/compare.rs", "../quipu/src/commands/compare/engines*"];
-    let files = [&["*.rs", "Cargo.toml", "../quipu/tests/cli/engines.rs"][..], &command_line].concat();
-    Inputs::listed(&root.join("crates/quipu-engines"), &files)
+/// Checks the dependencies of what is shipped: the crates and the npm package.
+fn deny(root: &Path) -> Result<(), String> {
+    ["Cargo.toml", "npm/Cargo.toml"].into_iter().try_for_each(|manifest| {
+        let mut deny = tools::command(root, "cargo-deny")?;
+        deny.args([
+            "--locked",
+            "--all-features",
+            "--manifest-path",
+            manifest,
+            "check",
+            "--config",
+            "deny.toml",
+        ]);
+        run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))
+    })
+}
+
+fn promises(root: &Path) -> Result<(), String> {
+    run(rust_tests::cargo_test(root).args(["--quiet", "--test", "promises", "--", "--ignored"]))
 }
 
 fn docs(root: &Path) -> Result<(), String> {
@@ -258,14 +227,9 @@ fn docs(root: &Path) -> Result<(), String> {
         .env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-fn engines(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))
-}
-
-/// Builds the latest release, and upgrades a cluster of its sites.
-fn upgrade(root: &Path) -> Result<(), String> {
-    let previous = releases::provide(root, releases::LATEST)?;
-    run(binaries::cargo_test(root).args(["--test", "serve", "upgrade::"]).env("QUIPU_PREVIOUS", previous))
+fn benchmarks(root: &Path) -> Result<(), String> {
+    run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
+    run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
 }
 
 /// Runs the long checks of the data types. Output is not captured, because the numbers of executions and states are
@@ -283,19 +247,10 @@ fn seeds(root: &Path) -> Result<(), String> {
     nodes.args(["test", "--release", "--package", "quipu-harness", "--test", "integration"]);
     nodes.args(["--", "exploring::", "searching::"]);
     run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
+
     let mut store = cargo(root);
     store.args(["test", "--release", "--package", "quipu-site", "--test", "faults"]);
     run(store.env("QUIPU_SEEDS", "1000"))
-}
-
-/// Builds the program that the tests start.
-pub(crate) fn build_quipu(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["build", "--package", "quipu", "--bin", "quipu"]))
-}
-
-/// Builds the optimized programs.
-pub(crate) fn build_release(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["build", "--release", "--package", "quipu", "--bins"]))
 }
 
 /// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
@@ -303,38 +258,61 @@ fn rates(root: &Path) -> Result<(), String> {
     run(Command::new(root.join(QUIPU)).args(["rates", "--seeds", "40"]))
 }
 
+/// Runs a chore on the program of the step `build`, with a fixed and with an elected home.
+fn with_both_homes(root: &Path, chore: fn(&Path, &[&str]) -> Result<String, String>) -> Result<(), String> {
+    let program = root.join(QUIPU);
+    let program = program.to_string_lossy();
+    print(chore(root, &["--program", &program]))?;
+    print(chore(root, &["--program", &program, "--failover"]))
+}
+
+fn print(outcome: Result<String, String>) -> Result<(), String> {
+    outcome.map(|text| println!("{text}"))
+}
+
+/// Builds the program that the tests start, from the same compiled crates.
+pub(crate) fn build_quipu(root: &Path) -> Result<(), String> {
+    run(rust_tests::cargo_test(root).args(["--no-run", "--test", "cli"]))
+}
+
+/// Builds the optimized programs.
+pub(crate) fn build_release(root: &Path) -> Result<(), String> {
+    run(cargo(root).args(["build", "--release", "--locked", "--package", "quipu", "--bins"]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn names(steps: &[Step]) -> Vec<&str> {
-        steps.iter().map(|step| step.name).collect()
+    fn names(default: Suite, words: &[&str]) -> Vec<&'static str> {
+        select(default, words).unwrap().iter().map(|(_, step)| step.name).collect()
     }
 
     #[test]
-    fn no_name_selects_the_steps_of_every_run_and_all_selects_the_rest_too() {
-        assert_eq!(names(&select(&[]).unwrap()), names(&ALWAYS));
-        assert_eq!(names(&select(&["--all"]).unwrap()), [names(&ALWAYS), names(&RELEASE)].concat());
+    fn all_selects_every_suite() {
+        assert_eq!(names(Suite::Test, &[]).len(), TEST.len());
+        assert_eq!(names(Suite::Check, &[]).len(), 1 + CHECK.len());
+        assert_eq!(names(Suite::Test, &["--all"]).len(), TEST.len() + CHECK.len() + LONG.len());
     }
 
     #[test]
-    fn named_steps_run_in_the_fixed_order_whatever_order_they_are_named_in() {
-        let selected = select(&["docs", "format"]).unwrap();
-        assert_eq!(names(&selected), ["format", "docs"]);
+    fn named_steps_run_in_the_fixed_order_after_the_build() {
+        assert_eq!(names(Suite::Test, &["docs", "format"]), ["build", "format", "docs"]);
     }
 
     #[test]
     fn an_unknown_step_is_refused_by_name() {
-        let refusal = select(&["format", "polish"]).err().unwrap();
+        let refusal = select(Suite::Test, &["format", "polish"]).err().unwrap();
         assert!(refusal.contains("`polish`"), "{refusal}");
     }
 
     #[test]
-    fn the_first_failing_step_is_named_last_and_stops_the_rest() {
-        const PASSES: Step = Step { name: "one", what: "", check: |_| Ok(()) };
-        const FAILS: Step = Step { name: "two", what: "", check: |_| Err("because".to_owned()) };
-        const NEVER: Step = Step { name: "three", what: "", check: |_| panic!("must not run") };
-        let message = run_all(Path::new("."), &[PASSES, FAILS, NEVER]).unwrap_err();
-        assert!(message.contains(" s  two\nbecause\nFAILED: step `two`"), "{message}");
+    fn tests_that_are_left_to_another_step_run_in_ci() {
+        let tests = rust_tests::ignored::scan(&crate::root()).unwrap();
+        let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
+        assert!(!steps.is_empty());
+        for name in steps {
+            assert!(CHECK.iter().any(|step| step.name == name), "`{name}` is no step of `check`");
+        }
     }
 }

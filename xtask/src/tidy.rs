@@ -7,13 +7,9 @@ mod links;
 mod rules;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// Folders that contain results, not sources.
-const RESULTS: [&str; 4] = [".git", "store", "target", "web/module"];
-
-/// Folders anywhere that contain what npm installed or what was built for it.
-const GENERATED: [&str; 2] = ["dist", "node_modules"];
+use crate::tree::{self, entries};
 
 /// Extensions of the files that are checked. Others, such as pictures and data, are skipped.
 const TEXT: [&str; 13] = ["c", "css", "html", "js", "json", "md", "py", "rs", "sh", "toml", "ts", "v", "yml"];
@@ -23,7 +19,8 @@ const PAGE_BYTES_MAX: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE
 
 /// Checks the whole tree under `root`. The error lists every violation.
 pub(crate) fn check(root: &Path) -> Result<String, String> {
-    let files = text_files(root)?;
+    let mut files = tree::files(root, "")?;
+    files.retain(|path| is_text(path));
     let mut breaches = Vec::new();
     for path in &files {
         let text =
@@ -54,29 +51,6 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
     }
 }
 
-/// All text files under `root`, sorted.
-fn text_files(root: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut folders = vec![root.to_path_buf()];
-    let mut files = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for path in entries(&folder)? {
-            if path.is_dir() {
-                // Cargo marks its target folders, wherever they are.
-                let is_marked = path.join("CACHEDIR.TAG").exists();
-                let is_generated = GENERATED.iter().any(|name| path.ends_with(name));
-                let is_result = is_generated || RESULTS.iter().any(|result| path == root.join(result));
-                if !is_marked && !is_result {
-                    folders.push(path);
-                }
-            } else if is_text(&path) {
-                files.push(path);
-            }
-        }
-    }
-    files.sort();
-    Ok(files)
-}
-
 fn is_text(path: &Path) -> bool {
     let ending = path.extension().unwrap_or_default().to_string_lossy();
     TEXT.contains(&&*ending) || path.ends_with(".ci/run")
@@ -101,18 +75,14 @@ fn front_pages(root: &Path) -> Result<Vec<String>, String> {
 /// Checks that every dependency in each lock file comes from the public index under its usual name.
 fn lock_files(root: &Path) -> Result<Vec<String>, String> {
     let mut breaches = Vec::new();
-    for name in ["Cargo.lock", "bench/Cargo.lock", "npm/Cargo.lock", "web/bindgen/Cargo.lock"] {
+    for name in
+        ["Cargo.lock", "bench/Cargo.lock", "fuzz/Cargo.lock", "npm/Cargo.lock", "web/bindgen/Cargo.lock"]
+    {
         let text =
             fs::read_to_string(root.join(name)).map_err(|error| format!("cannot read {name}: {error}"))?;
         breaches.extend(rules::of_lock_file(&text).into_iter().map(|breach| breach.at(name)));
     }
     Ok(breaches)
-}
-
-fn entries(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let cannot = |error: std::io::Error| format!("cannot list {}: {error}", folder.display());
-    let listed = fs::read_dir(folder).map_err(cannot)?;
-    listed.map(|entry| entry.map(|entry| entry.path()).map_err(cannot)).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::command::run_quietly;
 use crate::steps::QUIPU;
-use crate::tools::{TOOLS, path_with_services};
+use crate::tools::{path_with_tools, python_program};
 
 /// The runs with their expected exit codes, and a text that they must print. The careless consumer shows that wrong counts are found.
 const RUNS: [(&str, i32, &str); 2] = [
@@ -14,11 +14,11 @@ const RUNS: [(&str, i32, &str); 2] = [
 ];
 
 pub(crate) fn check(root: &Path) -> Result<(), String> {
-    let python = root.join(TOOLS).join("python/bin/python");
+    let python = python_program(root, "python", "python");
     for (options, expected, says) in RUNS {
         let mut example = Command::new(&python);
         example
-            .env("PATH", path_with_services(root)?)
+            .env("PATH", path_with_tools(root)?)
             .arg(root.join("examples/views/run.py"))
             .args(options.split(' '));
         let ended = run_quietly(example.arg("--quipu").arg(root.join(QUIPU)), &[expected])?;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
+use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 
 use layers::Crate;
 
@@ -97,18 +97,18 @@ fn cargo(arguments: &str) -> String {
 
 /// Every crate of the workspace with all it depends on: normal, build and development.
 fn manifests() -> BTreeMap<String, Vec<Dependency>> {
-    let metadata: Value = serde_json::from_str(&cargo("metadata --no-deps --format-version 1")).unwrap();
-    let packages = metadata["packages"].as_array().unwrap();
-    packages.iter().map(|package| (name(package), dependencies(package))).collect()
+    let metadata = MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap();
+    metadata.packages.iter().map(|package| (package.name.to_string(), dependencies(package))).collect()
 }
 
-fn dependencies(package: &Value) -> Vec<Dependency> {
-    let listed = package["dependencies"].as_array().unwrap();
-    listed.iter().map(|entry| Dependency { name: name(entry), for_tests: entry["kind"] == "dev" }).collect()
-}
-
-fn name(entry: &Value) -> String {
-    entry["name"].as_str().unwrap().to_owned()
+fn dependencies(package: &Package) -> Vec<Dependency> {
+    let listed = package.dependencies.iter();
+    listed
+        .map(|entry| Dependency {
+            name: entry.name.clone(),
+            for_tests: entry.kind == DependencyKind::Development,
+        })
+        .collect()
 }
 
 fn is_ours(name: &str) -> bool {

@@ -6,21 +6,15 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::Value;
+use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 
 /// The line by which the README of an internal package leads to the program.
 const INTERNAL: &str = "internal part of [`quipu`](https://docs.rs/crate/quipu)";
 
 /// The members of the workspace as cargo reads them, without those that have `publish = false`.
-fn published() -> Vec<Value> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let arguments = ["metadata", "--no-deps", "--offline", "--format-version", "1"];
-    let output = Command::new(cargo).current_dir(root).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let Value::Array(packages) = metadata["packages"].take() else { panic!("cargo lists no packages") };
-    packages.into_iter().filter(|package| package["publish"].is_null()).collect()
+fn published() -> Vec<Package> {
+    let metadata = MetadataCommand::new().current_dir(env!("CARGO_MANIFEST_DIR")).no_deps().exec().unwrap();
+    metadata.packages.into_iter().filter(|package| package.publish.is_none()).collect()
 }
 
 /// The first example of a crate's front page, as readers see it: without the lines that rustdoc hides.
@@ -32,16 +26,17 @@ fn example(library: &str) -> String {
 }
 
 /// Reports what the manifest of a package lacks.
-fn manifest(package: &Value, text: &str) -> Vec<String> {
-    let name = package["name"].as_str().unwrap();
-    let count = |field: &str| package[field].as_array().map_or(0, Vec::len);
-    let documentation = format!("https://docs.rs/{name}");
+fn manifest(package: &Package, text: &str) -> Vec<String> {
+    let documentation = format!("https://docs.rs/{}", package.name);
     let rules = [
-        (package["description"].is_string(), "description = \"...\""),
-        (package["documentation"] == *documentation, &format!("documentation = \"{documentation}\"")),
-        ((1..=5).contains(&count("keywords")), "1 to 5 keywords"),
-        ((1..=5).contains(&count("categories")), "1 to 5 categories"),
-        (package["license"].is_string(), "license.workspace = true"),
+        (package.description.is_some(), "description = \"...\""),
+        (
+            package.documentation.as_ref() == Some(&documentation),
+            &format!("documentation = \"{documentation}\""),
+        ),
+        ((1..=5).contains(&package.keywords.len()), "1 to 5 keywords"),
+        ((1..=5).contains(&package.categories.len()), "1 to 5 categories"),
+        (package.license.is_some(), "license.workspace = true"),
         (text.contains("\ninclude.workspace = true\n"), "include.workspace = true"),
     ];
     rules.iter().filter(|(holds, _)| !holds).map(|(_, cure)| format!("Cargo.toml needs {cure}")).collect()
@@ -70,26 +65,27 @@ fn every_published_package_is_complete() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
     let packages = published();
-    let is_published = |name: &Value| packages.iter().any(|package| package["name"] == *name);
+    let is_published = |name: &str| packages.iter().any(|package| package.name.as_str() == name);
     let mut breaches = Vec::new();
     for package in &packages {
-        let (name, path) = (package["name"].as_str().unwrap(), package["manifest_path"].as_str().unwrap());
-        let folder = Path::new(path).parent().unwrap();
-        let mut found = manifest(package, &read(Path::new(path)));
+        let name = package.name.as_str();
+        let path = package.manifest_path.as_std_path();
+        let folder = path.parent().unwrap();
+        let mut found = manifest(package, &read(path));
         found.extend(readme(name, &read(&folder.join("README.md")), &read(&folder.join("src/lib.rs"))));
         for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
             if read(&folder.join(licence)) != read(&root.join(licence)) {
                 found.push(format!("{licence} is missing: ln -s ../../{licence} crates/{name}/"));
             }
         }
-        for dependency in package["dependencies"].as_array().unwrap() {
-            let (other, is_ours) = (&dependency["name"], dependency["path"].is_string());
-            let (has_version, is_for_tests) = (dependency["req"] != "*", dependency["kind"] == "dev");
-            if is_ours && (!is_published(other) || !has_version && !is_for_tests) {
+        for dependency in package.dependencies.iter().filter(|dependency| dependency.path.is_some()) {
+            let other = &dependency.name;
+            let has_version = !dependency.req.comparators.is_empty();
+            if !is_published(other) || !has_version && dependency.kind != DependencyKind::Development {
                 found.push(format!("Cargo.toml: {other} is not published, or has no version"));
             }
         }
-        if package["repository"] != packages[0]["repository"] {
+        if package.repository != packages[0].repository {
             found.push("Cargo.toml: `repository` differs from that of other packages".to_owned());
         }
         breaches.extend(found.into_iter().map(|breach| format!("{name}: {breach}")));
@@ -116,7 +112,12 @@ fn the_library_is_packaged_without_the_other_crates() {
 
 #[test]
 fn a_package_without_metadata_is_reported() {
-    let empty = serde_json::json!({ "name": "new" });
+    let mut empty = published().remove(0);
+    empty.description = None;
+    empty.documentation = None;
+    empty.license = None;
+    empty.keywords.clear();
+    empty.categories.clear();
     assert_eq!(manifest(&empty, "").len(), 6);
     let library = "//! Adds.\n//!\n//! ```\n//! # use new::add;\n//! add(1);\n//! ```\n";
     assert_eq!(readme("new", "", library).len(), 2);

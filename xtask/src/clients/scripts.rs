@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use crate::command::run;
-use crate::tools::Plan;
+use crate::tools::{self, NODE, NPM, PYTHON, Tool};
 
 /// The directory of the scripts, from the root of the repository.
 pub(crate) const SOURCES: &str = "crates/quipu/tests/packages";
@@ -194,13 +194,13 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<(), String>
             .and_then(|()| fs::copy(root.join(SOURCES).join(&path), target.join(&path)))
             .map_err(|error| format!("cannot copy {path}: {error}"))?;
     }
-    let plan = languages.iter().fold(Plan::default(), |plan, language| match language {
-        Language::Python => plan.with_programs(&[("python3", "python3 python3-venv")]),
-        Language::JavaScript => plan.with_programs(&[("node", "nodejs"), ("npm", "npm")]),
-        Language::Ruby => plan.with_packages(RUBY_PACKAGES),
-        Language::Php => plan.with_packages(PHP_PACKAGES),
+    let needed = languages.iter().flat_map(|language| match language {
+        Language::Python => vec![PYTHON, Tool::DebianLibrary("python3-venv")],
+        Language::JavaScript => vec![NODE, NPM],
+        Language::Ruby => RUBY_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
+        Language::Php => PHP_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
     });
-    plan.carry_out(root)?;
+    tools::ensure(root, &needed.collect::<Vec<_>>())?;
     if languages.contains(&Language::JavaScript) {
         let npm = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error"];
         run(Command::new("npm").current_dir(target.join("javascript")).args(npm))?;

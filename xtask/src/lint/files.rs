@@ -134,6 +134,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git"]
     fn untracked_files_are_listed_but_ignored_and_deleted_files_are_not() {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();

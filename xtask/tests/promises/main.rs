@@ -46,17 +46,20 @@ If no program can notice a difference (a type got a parameter with a default, a 
 copy its lines to xtask/tests/promises/accepted.txt, with the reason above them.";
 
 #[test]
+#[ignore = "run by the step promises"]
 fn public_items_of_the_crates_are_still_offered() {
     check(&rust::of_crates(root()).unwrap_or_else(|problem| panic!("{problem}")));
 }
 
 #[test]
+#[ignore = "run by the step promises"]
 fn the_npm_package_still_offers_its_classes() {
     let offers = npm::offers(&root().join("npm")).unwrap_or_else(|problem| panic!("{problem}"));
     check(&BTreeMap::from([("npm.txt".to_owned(), offers)]));
 }
 
 #[test]
+#[ignore = "run by the step promises"]
 fn the_programs_still_have_their_commands_flags_and_settings() {
     let name = "programs.txt";
     let releases = releases(&root().join(RELEASED));

@@ -1,0 +1,74 @@
+//! Remembers that a check has passed, so that it can be skipped while its inputs are unchanged.
+//!
+//! The record is an empty file in the user's cache, named after a hash of the inputs. A commit cannot create one.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest, Sha256};
+
+use crate::{tools, tree};
+
+/// The record of one check with one state of its inputs.
+pub(crate) struct Passed(PathBuf);
+
+impl Passed {
+    /// The inputs are all files in `directories`, the code of the checks, and the `versions` of the programs used.
+    pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self, String> {
+        let mut hash = Sha256::new();
+        hash.update(Sha256::digest(versions));
+        for directory in directories.iter().chain(&["xtask/src"]) {
+            for path in tree::files(root, directory)? {
+                let content =
+                    fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+                let name = path.strip_prefix(root).unwrap_or(&path);
+                hash.update(Sha256::digest(name.as_os_str().as_encoded_bytes()));
+                hash.update(Sha256::digest(content));
+            }
+        }
+
+        let digits: Vec<String> = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        Ok(Self(tools::cache(root).join("passed").join(digits.concat())))
+    }
+
+    /// True if the check has passed with these inputs.
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.0.exists()
+    }
+
+    /// Records that the check has passed.
+    pub(crate) fn record(&self) -> Result<(), String> {
+        let written = fs::create_dir_all(self.0.with_file_name("")).and_then(|()| fs::write(&self.0, ""));
+        written.map_err(|error| format!("cannot write {}: {error}", self.0.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_change_of_an_input_needs_another_record() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        fs::create_dir_all(root.join("xtask/src")).unwrap();
+        fs::create_dir_all(root.join("proofs/more")).unwrap();
+        let record = |version| Passed::new(root, &["proofs"], version).unwrap().0;
+
+        let mut seen = BTreeSet::from([record("1"), record("2")]);
+        assert_eq!(seen.len(), 2);
+        for (file, content) in
+            [("proofs/A.v", "a"), ("proofs/A.v", "b"), ("proofs/more/B", ""), ("xtask/src/a", "")]
+        {
+            fs::write(root.join(file), content).unwrap();
+            assert!(seen.insert(record("1")), "{file}");
+        }
+        fs::rename(root.join("proofs/A.v"), root.join("proofs/C.v")).unwrap();
+        assert!(seen.insert(record("1")));
+
+        fs::write(root.join("unrelated"), "").unwrap();
+        assert!(seen.contains(&record("1")));
+    }
+}

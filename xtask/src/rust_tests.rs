@@ -1,0 +1,75 @@
+//! Compiles the workspace once, and runs its tests.
+//!
+//! cargo-nextest runs them, with the timeouts of `.config/nextest.toml`. Without it, `cargo test` does.
+
+pub(crate) mod ignored;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::command::{cargo, compiled_files, cores, run};
+use crate::tools::{NEXTEST, path_with_tools};
+
+/// The setting that all builds of the tests share. Some tests call cargo, and inherit it.
+const WRAPPER: (&str, &str) =
+    ("RUSTC_WORKSPACE_WRAPPER", concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"));
+
+/// Smaller samples for the longest random tests. `cargo test` runs their defaults, and `--all` far more.
+const SAMPLES: [(&str, &str); 2] = [("QUIPU_LAWS_EXECUTIONS", "10"), ("QUIPU_SEEDS", "25")];
+
+/// Compiles all tests, and with them the programs that the later steps run.
+pub(crate) fn build(root: &Path) -> Result<(), String> {
+    run(cargo_test(root).args(["--no-run", "--locked"]))
+}
+
+/// The path of a library that the step `build` has compiled.
+pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf, String> {
+    let is_library = |path: &PathBuf| {
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        file.starts_with(&format!("lib{name}-")) && path.extension().is_some_and(|ending| ending == "rlib")
+    };
+    let files = compiled_files(cargo_test(root).args(["--no-run", "--quiet"]))?;
+    files.into_iter().find(is_library).ok_or_else(|| format!("cargo has not built {name}"))
+}
+
+/// Runs all tests, except those that lack a tool or belong to another step.
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    let mut tests = runner(root)?;
+    for test in ignored::scan(root)? {
+        if !test.can_run(root) {
+            tests.args(["--skip", &test.name]);
+        }
+    }
+    for (variable, value) in SAMPLES {
+        tests.env(variable, std::env::var_os(variable).unwrap_or_else(|| value.into()));
+    }
+    run(&mut tests).map_err(|_| "tests have failed; their names and output are above".to_owned())
+}
+
+/// Runs the examples in the documentation, which nextest leaves out.
+pub(crate) fn check_doctests(root: &Path) -> Result<(), String> {
+    run(cargo_test(root).args(["--doc", "--quiet"]))
+}
+
+/// Returns a command that runs the tests, also the ignored ones. Further arguments are filters.
+pub(crate) fn runner(root: &Path) -> Result<Command, String> {
+    let mut command;
+    if NEXTEST.is_present(root) {
+        command = cargo(root);
+        command.args(["nextest", "run", "--workspace", "--show-progress=none"]).env(WRAPPER.0, WRAPPER.1);
+        // Many tests wait for other processes.
+        command.arg(format!("--test-threads={}", 2 * cores()));
+    } else {
+        command = cargo_test(root);
+        command.args(["--tests", "--quiet", "--no-fail-fast"]);
+    }
+    command.args(["--", "--include-ignored"]).env("PATH", path_with_tools(root)?);
+    Ok(command)
+}
+
+/// `cargo test` for the whole workspace. Every such command shares one build.
+pub(crate) fn cargo_test(root: &Path) -> Command {
+    let mut command = cargo(root);
+    command.args(["test", "--workspace"]).env(WRAPPER.0, WRAPPER.1);
+    command
+}

@@ -1,0 +1,117 @@
+//! Finds the ignored tests, and the reason why plain `cargo test` leaves each one out.
+//!
+//! Test programs do not list these reasons, so they are read from the sources. There are two forms:
+//!
+//! - `needs A, B and C` names tools of [`NEEDS`]. The test runs if they are present.
+//! - `run by the step NAME` names the step that prepares and runs the test.
+
+use std::fs;
+use std::path::Path;
+
+use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
+use crate::tree;
+
+/// The names that a test may need, and their tools.
+const NEEDS: [(&str, &[Tool]); 14] = [
+    ("cc", &[CC]),
+    ("curl", &[Tool::Debian("curl", "curl")]),
+    ("faketime", &[Tool::Debian("faketime", "faketime")]),
+    ("git", &[GIT]),
+    ("ioredis", &[NODE, NPM, Tool::NpmPackage("ioredis@5.11.1")]),
+    ("nats-server", &[NATS]),
+    ("node", &[NODE]),
+    ("openssl", &[Tool::Debian("openssl", "openssl")]),
+    ("prometheus", &[Tool::Unpacked("prometheus", "prometheus")]),
+    ("python3", &[PYTHON]),
+    ("redis-cli", &[Tool::Debian("redis-cli", "redis-tools")]),
+    ("redis-py", &[PYTHON, PYTHON_CLIENTS]),
+    // Redis is one program with several names. This package has it, and starts no service.
+    ("redis-server", &[Tool::Debian("redis-check-rdb", "redis-tools")]),
+    ("valgrind", &[Tool::Debian("valgrind", "valgrind")]),
+];
+
+/// The needs of tests that are only compiled for Linux.
+const LINUX_ONLY: [&str; 2] = ["faketime", "valgrind"];
+
+/// A test with the attribute `ignore`.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Ignored {
+    /// The name of its function.
+    pub(crate) name: String,
+    pub(crate) tools: Vec<Tool>,
+    /// The step that runs it, if that is not the step `tests`.
+    pub(crate) step: Option<String>,
+}
+
+impl Ignored {
+    /// True if the step `tests` can run it.
+    pub(crate) fn can_run(&self, root: &Path) -> bool {
+        self.step.is_none() && self.tools.iter().all(|tool| tool.is_present(root))
+    }
+}
+
+/// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
+pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>, String> {
+    let mut tests = Vec::new();
+    for path in [tree::files(root, "crates")?, tree::files(root, "xtask")?].concat() {
+        if path.extension().is_some_and(|ending| ending == "rs") {
+            let source = fs::read_to_string(&path).map_err(|error| error.to_string());
+            let found = source.and_then(|source| parse(&source));
+            tests.extend(found.map_err(|error| format!("{}: {error}", path.display()))?);
+        }
+    }
+    Ok(tests)
+}
+
+fn parse(source: &str) -> Result<Vec<Ignored>, String> {
+    let mut tests = Vec::new();
+    let mut lines = source.lines().map(str::trim);
+    while let Some(attribute) = lines.find_map(|line| line.strip_prefix("#[ignore")) {
+        let reason = attribute.split('"').nth(1).unwrap_or_default();
+        let signature = lines.find_map(|line| line.strip_prefix("fn ")).unwrap_or_default();
+        let name = signature.split('(').next().unwrap_or_default().to_owned();
+
+        if let Some(step) = reason.strip_prefix("run by the step ") {
+            tests.push(Ignored { name, tools: Vec::new(), step: Some(step.to_owned()) });
+        } else if let Some(needs) = reason.strip_prefix("needs ") {
+            tests.push(Ignored { name, tools: tools_of(needs)?, step: None });
+        } else {
+            return Err(format!("`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\""));
+        }
+    }
+    Ok(tests)
+}
+
+fn tools_of(needs: &str) -> Result<Vec<Tool>, String> {
+    let mut tools = Vec::new();
+    for need in needs.split(", ").flat_map(|part| part.split(" and ")) {
+        let Some((_, known)) = NEEDS.iter().find(|(name, _)| *name == need) else {
+            return Err(format!("a test needs `{need}`, which {} does not list", file!()));
+        };
+        if cfg!(target_os = "linux") || !LINUX_ONLY.contains(&need) {
+            tools.extend_from_slice(known);
+        }
+    }
+    Ok(tools)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_name_tools_or_a_step() {
+        let source = "#[test]\n#[ignore = \"needs git, cc and node\"]\n#[expect(x)]\nfn one() {}\nfn helper() {}\n\
+                      mod a {\n    #[ignore = \"run by the step upgrade\"]\n    fn two() {}\n}\n";
+        let one = Ignored { name: "one".to_owned(), tools: vec![GIT, CC, NODE], step: None };
+        let two = Ignored { name: "two".to_owned(), tools: Vec::new(), step: Some("upgrade".to_owned()) };
+        assert_eq!(parse(source).unwrap(), [one, two]);
+    }
+
+    #[test]
+    fn a_test_cannot_be_ignored_for_another_reason() {
+        for attribute in ["#[ignore]", "#[ignore = \"flaky\"]", "#[ignore = \"needs luck\"]"] {
+            assert!(parse(&format!("{attribute}\nfn one() {{}}\n")).is_err(), "{attribute}");
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Installs tools. Nothing is installed unannounced, and on a terminal nothing without consent.
+
+use std::fs;
+use std::io::{self, BufRead, IsTerminal, Write};
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use super::{TOOLS, Tool, cache, python_program, requirements};
+use crate::command::{answers_version, run, run_quietly};
+use crate::{releases, toolchain};
+
+const NPM_OPTIONS: [&str; 4] = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+
+/// True after `--yes`.
+static AGREED: AtomicBool = AtomicBool::new(false);
+
+/// Held during an installation, because steps run in parallel.
+static INSTALLING: Mutex<()> = Mutex::new(());
+
+/// Answers all later questions with yes.
+pub(crate) fn agree() {
+    AGREED.store(true, Ordering::Relaxed);
+}
+
+/// Lists the missing tools, asks on a terminal, and installs them.
+pub(crate) fn ensure(root: &Path, tools: &[Tool]) -> Result<(), String> {
+    let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+    let missing = missing(root, tools);
+
+    let lines: Vec<String> = missing.iter().map(|tool| describe(root, *tool)).collect();
+    let must_ask = io::stdin().is_terminal() && !AGREED.load(Ordering::Relaxed);
+    confirm(&lines, must_ask.then(|| io::stdin().lock()), &mut io::stdout())?;
+
+    // The other installations need Debian's programs.
+    install_debian_packages(&missing)?;
+    for tool in missing {
+        install(root, tool).map_err(|error| format!("{error}\ncannot install {}", tool.name()))?;
+    }
+    Ok(())
+}
+
+/// The tools that are not present, each once.
+fn missing(root: &Path, tools: &[Tool]) -> Vec<Tool> {
+    let mut missing = Vec::new();
+    for tool in tools {
+        if !missing.contains(tool) && !tool.is_present(root) {
+            missing.push(*tool);
+        }
+    }
+
+    // Debian's Python makes no virtual environments without this package.
+    let needs_environment = missing.iter().any(|tool| matches!(tool, Tool::Python(_)));
+    if needs_environment && !answers_version("python3", &["-m", "ensurepip"]) {
+        missing.push(Tool::DebianLibrary("python3-venv"));
+    }
+    missing
+}
+
+/// Says how a tool will be installed, and where.
+fn describe(root: &Path, tool: Tool) -> String {
+    let method = match tool {
+        Tool::Debian(_, packages) | Tool::DebianLibrary(packages) => {
+            format!("system-wide, with `sudo apt-get install {packages}`")
+        }
+        Tool::Unpacked(_, package) => {
+            format!("Debian's package {package}, unpacked into {TOOLS} (may run `sudo apt-get update`)")
+        }
+        Tool::Conda(_) => format!("from conda-forge, into {}", cache(root).join("conda").display()),
+        Tool::Python(_) | Tool::NpmPackage(_) => format!("into {TOOLS}"),
+        Tool::NodeModules(project) => format!("into {project}/node_modules"),
+        Tool::RustTarget(target) => toolchain::describe(root, target),
+        Tool::Release(commit) => {
+            format!(
+                "built once from the Git history, and kept as {}",
+                releases::cached(root, commit).display()
+            )
+        }
+    };
+    format!("{}: {method}", tool.name())
+}
+
+/// Prints the lines, and reads the user's answer from `terminal` if there is one.
+fn confirm(lines: &[String], terminal: Option<impl BufRead>, out: &mut impl Write) -> Result<(), String> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let failed = |error: io::Error| format!("cannot ask: {error}");
+    writeln!(out, "The following is missing and will be installed:\n  {}", lines.join("\n  "))
+        .map_err(failed)?;
+
+    let Some(mut terminal) = terminal else { return Ok(()) };
+    write!(out, "Continue? [y/N] ").and_then(|()| out.flush()).map_err(failed)?;
+    let mut answer = String::new();
+    terminal.read_line(&mut answer).map_err(failed)?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err("Nothing was installed. Install the above yourself, and repeat the command.".to_owned()),
+    }
+}
+
+fn install_debian_packages(tools: &[Tool]) -> Result<(), String> {
+    let mut packages = Vec::new();
+    for tool in tools {
+        if let Tool::Debian(_, names) | Tool::DebianLibrary(names) = tool {
+            packages.extend(names.split(' '));
+        }
+    }
+    if packages.is_empty() {
+        return Ok(());
+    }
+
+    let install = [&["install", "--yes", "--no-install-recommends"], &packages[..]].concat();
+    apt(&["update"]).and_then(|()| apt(&install)).map_err(|error| {
+        format!(
+            "{error}\ninstall these packages, or their equivalents on your system: {}",
+            packages.join(" ")
+        )
+    })
+}
+
+fn install(root: &Path, tool: Tool) -> Result<(), String> {
+    let tools = root.join(TOOLS);
+    create(&tools.join("bin"))?;
+
+    match tool {
+        Tool::Debian(..) | Tool::DebianLibrary(_) => {}
+        Tool::Unpacked(_, package) => unpack(&tools, package)?,
+        Tool::Conda(program) => install_from_conda(root, program)?,
+        Tool::Python(name) => {
+            run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(tools.join(name)))?;
+            let mut pip = Command::new(python_program(root, name, "python"));
+            pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
+            run(pip.arg("--requirement").arg(root.join(requirements(name))))?;
+        }
+        Tool::NpmPackage(package) => {
+            let directory = tools.join("javascript");
+            create(&directory)?;
+            run(Command::new("npm")
+                .args(["install", package])
+                .args(NPM_OPTIONS)
+                .arg("--prefix")
+                .arg(directory))?;
+        }
+        Tool::NodeModules(project) => {
+            let mut npm = Command::new("npm");
+            npm.current_dir(root.join(project)).args(["ci", "--include=dev", "--prefer-offline"]);
+            run(npm.args(NPM_OPTIONS))?;
+        }
+        Tool::RustTarget(target) => toolchain::install(root, target)?,
+        Tool::Release(commit) => releases::provide(root, commit)?,
+    }
+
+    let Some((path, versions)) = tool.stamp(root) else { return Ok(()) };
+    fs::write(&path, versions).map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+/// Installs a package into a prefix of its own, unless it is cached, and links its program into the tools.
+fn install_from_conda(root: &Path, program: &str) -> Result<(), String> {
+    let prefix = cache(root).join("conda").join(program);
+    let installed = prefix.join("bin").join(program);
+    if !installed.exists() {
+        if !answers_version("micromamba", &[]) {
+            return Err(format!(
+                "install `{program}` yourself, or install micromamba, which then provides it"
+            ));
+        }
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
+        run(create.arg(&prefix).arg(program))?;
+    }
+    run(Command::new("ln").arg("-sf").arg(installed).arg(root.join(TOOLS).join("bin")))
+}
+
+/// Runs apt-get as root. On a terminal, sudo may ask for a password.
+fn apt(arguments: &[&str]) -> Result<(), String> {
+    let is_root = run_quietly(Command::new("id").arg("-u"), &[0]).is_ok_and(|id| id.printed.trim() == "0");
+    let mut command = Command::new(if is_root { "env" } else { "sudo" });
+    if !is_root {
+        command.args((!io::stdin().is_terminal()).then_some("--non-interactive")).arg("env");
+    }
+    run(command.args(["DEBIAN_FRONTEND=noninteractive", "apt-get"]).args(arguments))
+}
+
+/// Downloads a Debian package and extracts its files into `tools`.
+fn unpack(tools: &Path, package: &str) -> Result<(), String> {
+    let download = || run(Command::new("apt-get").args(["download", package]).current_dir(tools));
+    download().or_else(|_| apt(&["update"]).and_then(|()| download()))?;
+    let extract = r#"for package in *.deb; do dpkg --extract "$package" . && rm "$package" || exit; done"#;
+    run(Command::new("sh").args(["-c", extract]).current_dir(tools))
+}
+
+fn create(directory: &Path) -> Result<(), String> {
+    fs::create_dir_all(directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ABSENT: Tool = Tool::Debian("no-such-program", "one two");
+
+    /// Returns whether the installation may begin, and what was printed.
+    fn asked(tools: &[Tool], answer: Option<&str>) -> (bool, String) {
+        let root = crate::root();
+        let lines: Vec<String> = missing(&root, tools).iter().map(|tool| describe(&root, *tool)).collect();
+        let mut out = Vec::new();
+        let agreed = confirm(&lines, answer.map(str::as_bytes), &mut out).is_ok();
+        (agreed, String::from_utf8(out).unwrap())
+    }
+
+    #[test]
+    fn a_missing_tool_is_listed_once_with_the_command_that_installs_it() {
+        let (agreed, printed) = asked(&[ABSENT, Tool::Debian("sh", "dash"), ABSENT], None);
+        let expected = "installed:\n  no-such-program: system-wide, with `sudo apt-get install one two`\n";
+        assert!(agreed && printed.ends_with(expected), "{printed}");
+    }
+
+    #[test]
+    fn a_terminal_must_say_yes() {
+        for (answer, expected) in
+            [("y\n", true), (" Yes\r\n", true), ("\n", false), ("no\n", false), ("", false)]
+        {
+            let (agreed, printed) = asked(&[ABSENT], Some(answer));
+            assert!(agreed == expected && printed.ends_with("Continue? [y/N] "), "{answer:?}: {printed}");
+        }
+    }
+
+    #[test]
+    fn nobody_is_asked_if_nothing_is_missing() {
+        assert_eq!(asked(&[], Some("no\n")), (true, String::new()));
+    }
+}
