@@ -41,7 +41,6 @@
 //!
 //! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
 //! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.
-//! [`sort`] and `maps` keep the compiled code small.
 //!
 //! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/judged` small nodes with a known verdict,
 //! and `tests/integration/exploring` the built-in nodes over many seeds.
@@ -49,14 +48,12 @@
 pub mod cause;
 pub mod check;
 pub mod history;
-mod maps;
 #[cfg(not(target_family = "wasm"))]
 pub mod packed;
 #[cfg(not(target_family = "wasm"))]
 pub mod recorded;
 pub mod report;
 pub mod run;
-pub mod sort;
 pub mod statistics;
 #[cfg(not(target_family = "wasm"))]
 pub mod text_file;

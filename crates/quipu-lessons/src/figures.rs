@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use quipu_harness::sort;
 use quipu_harness::statistics::wilson_interval;
 
 /// The rate of an event.
@@ -92,6 +91,6 @@ impl Table {
 
 /// The median of the list; 0 if it is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
-    sort::by(&mut values, f64::total_cmp);
+    values.sort_by(f64::total_cmp);
     quipu_harness::statistics::quantile(&values, 0.5).unwrap_or(0.0)
 }

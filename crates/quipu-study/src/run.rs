@@ -9,7 +9,6 @@ use quipu_harness::history::{
     Workload,
 };
 use quipu_harness::run::{run, world_seed};
-use quipu_harness::sort;
 use quipu_harness::statistics::quantile;
 use quipu_harness::workload::Counted;
 use quipu_harness::world::{MakeNode, VirtualWorld};
@@ -172,7 +171,7 @@ impl<'a> Users<'a> {
         let zipf = Zipf::new(load.keys, load.zipf);
         let offsets: Vec<_> = (0..load.clients).map(|_| rng.uniform(every / 2)).collect();
         let mut order: Vec<u32> = (0..load.clients).collect();
-        sort::by_key(&mut order, |user| offsets[*user as usize]);
+        order.sort_by_key(|user| offsets[*user as usize]);
         let rounds = (0_u32..).take_while(|round| every * *round < load.duration);
         let all = rounds.flat_map(|round| order.iter().map(move |user| (round, *user)));
         for (round, user) in all.take(load.operations) {
@@ -207,7 +206,7 @@ impl Speed {
         let counted = |op: &&Operation| op.is_ok() && op.completed >= from && op.completed <= history.stopped;
         let done = history.operations.iter().filter(counted);
         let mut latencies: Vec<Duration> = done.map(|op| op.completed.since(op.invoked)).collect();
-        sort::durations(&mut latencies);
+        latencies.sort_unstable();
         let seconds = history.stopped.since(from).as_secs_f64();
         let goodput = if seconds > 0.0 { latencies.len() as f64 / seconds } else { 0.0 };
         Self { goodput, latencies }

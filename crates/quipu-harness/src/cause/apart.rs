@@ -13,7 +13,6 @@ use super::flow::{Reach, why};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 use crate::history::{Action, Operation};
-use crate::maps::inserted;
 use crate::words::printable;
 
 /// Maximum number of operations examined. The first contradictions usually have the same cause as the others.
@@ -39,7 +38,7 @@ pub(super) fn of_separate_nodes(
     lesson: &'static str,
 ) -> Option<Cause> {
     let history = &timeline.run.history;
-    let operations: BTreeSet<usize> = inserted(operations.into_iter().take(OPERATIONS_MAX));
+    let operations: BTreeSet<usize> = operations.into_iter().take(OPERATIONS_MAX).collect();
     let answered: Vec<Answered> =
         operations.into_iter().filter_map(|operation| Answered::of(timeline, operation)).collect();
     let changes = || answered.iter().rev().filter(|one| is_change(&history[one.operation]));

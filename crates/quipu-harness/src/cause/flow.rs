@@ -9,7 +9,6 @@ use quipu_sim::{Endpoint, LossCause};
 
 use super::timeline::{Passage, Timeline};
 use super::{Cause, CauseKind};
-use crate::sort;
 
 /// One life of a node, or a service.
 type Place = (Endpoint, usize);
@@ -33,7 +32,7 @@ impl Reach {
             let received = passage.received.iter().filter(|at| !clients && **at < moment);
             arrivals.extend(received.map(|at| (*at, passage)));
         }
-        sort::by_key(&mut arrivals, |(at, _)| std::cmp::Reverse(*at));
+        arrivals.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
         let place = |endpoint, at| match endpoint {
             Endpoint::Node(node) => (endpoint, timeline.life(node, at)),
             Endpoint::Client(_) | Endpoint::Service(_) => (endpoint, 0),
@@ -89,7 +88,7 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
         }
     }
     let newest_first = |mut changes: Vec<Unreached>| {
-        sort::by_key(&mut changes, |change| std::cmp::Reverse(change.received));
+        changes.sort_by_key(|change| std::cmp::Reverse(change.received));
         changes
     };
     lives.into_values().map(newest_first).collect()

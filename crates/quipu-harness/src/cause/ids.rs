@@ -1,12 +1,13 @@
 //! Duplicate identifiers: from a node that restarted its counter, from a clock, or from nodes that count on their own.
 
+use std::collections::BTreeMap;
+
 use quipu_node::{Reply, Value};
 
 use super::flow::Reach;
 use super::timeline::Timeline;
 use super::{Cause, CauseKind, first_of};
 use crate::history::{Operation, Outcome};
-use crate::maps::SlabMap;
 
 /// An identifier and the two operations that got it.
 type Twice<'a> = (&'a Value, usize, usize);
@@ -14,7 +15,7 @@ type Twice<'a> = (&'a Value, usize, usize);
 /// Finds the reason for the first identifier that was made twice. A restart comes first, because it explains most.
 pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
-    let mut made: SlabMap<&Value, usize> = SlabMap::new();
+    let mut made: BTreeMap<&Value, usize> = BTreeMap::new();
     let mut twice: Vec<Twice<'_>> = Vec::new();
     for (operation, op) in history.iter().enumerate() {
         if let Some(id) = id_of(op)

@@ -26,14 +26,14 @@ pub mod story;
 mod timeline;
 mod transactions;
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value as Json, json};
 
 use apart::of_separate_nodes;
 
 use crate::check::{Cause, CauseKind, Checked, Validity};
 use crate::history::{Operation, Options, Run, Workload};
-use crate::maps::SlabMap;
-use crate::sort;
 use ids::of_duplicate_ids;
 pub use judge::judge;
 use overwritten::of_lost_messages;
@@ -52,7 +52,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     let timeline = Timeline::new(run, options.node_count);
     let mut causes = of_workload(options.workload, &timeline, checked);
     for cause in &mut causes {
-        sort::ascending(&mut cause.told_by);
+        cause.told_by.sort_unstable();
         cause.told_by.dedup();
         let requests = timeline.operations.iter().map(|asked| asked.request).enumerate();
         cause.requests = requests.filter(|(_, request)| cause.told_by.contains(request)).collect();
@@ -97,7 +97,7 @@ fn of_workload(workload: Workload, timeline: &Timeline<'_>, checked: &Checked) -
 /// The last successful poll of some nodes, after the quiet time.
 fn last_polls(history: &[Operation]) -> Vec<usize> {
     let polls = history.iter().enumerate().rev().filter(|(_, op)| op.is_final && op.is_ok());
-    let mut of_nodes: SlabMap<u16, usize> = SlabMap::new();
+    let mut of_nodes: BTreeMap<u16, usize> = BTreeMap::new();
     for (index, op) in polls {
         of_nodes.entry(op.node).or_insert(index);
     }

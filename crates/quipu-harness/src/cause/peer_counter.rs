@@ -1,13 +1,13 @@
 //! Causes of wrong final reads of a counter that nodes keep without a service.
 
+use std::collections::BTreeMap;
+
 use quipu_sim::Endpoint;
 
 use super::flow::{Unreached, explain, last_before_crashes, unreached, why};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind, first_of};
 use crate::check::AcceptableSums;
-use crate::maps::SlabMap;
-use crate::sort;
 use crate::words::counted;
 
 /// Maximum number of wrong reads examined. The others usually have the same cause.
@@ -59,7 +59,7 @@ fn longer(
             changes.push(*change);
         }
         if fits(&changes) {
-            sort::by_key(&mut changes, |change| change.operation);
+            changes.sort_by_key(|change| change.operation);
             return Some(changes);
         }
     }
@@ -75,9 +75,9 @@ struct Told {
     read: usize,
     value: i128,
     /// The messages that arrived, by sender and number. A message that arrived twice is listed twice.
-    arrived: SlabMap<(u16, i128), Vec<u64>>,
+    arrived: BTreeMap<(u16, i128), Vec<u64>>,
     /// The messages that were lost.
-    lost: SlabMap<(u16, i128), Vec<u64>>,
+    lost: BTreeMap<(u16, i128), Vec<u64>>,
 }
 
 impl Told {
@@ -90,7 +90,7 @@ impl Told {
         let adds = timeline.run.history.iter().zip(&timeline.operations);
         let own = adds.filter(|(op, asked)| op.node == node && asked.received.is_some_and(|at| in_life(&at)));
         let own: i128 = own.filter_map(|(op, _)| op.delta()).map(i128::from).sum();
-        let mut by_field: SlabMap<Field, Self> = SlabMap::new();
+        let mut by_field: BTreeMap<Field, Self> = BTreeMap::new();
         for (id, passage) in &timeline.passages {
             let (Endpoint::Node(from), true) = (passage.from, passage.to == Endpoint::Node(node)) else {
                 continue;
@@ -101,8 +101,8 @@ impl Told {
                 let told = by_field.entry((kind.clone(), name)).or_insert_with(|| Self {
                     read,
                     value,
-                    arrived: SlabMap::new(),
-                    lost: SlabMap::new(),
+                    arrived: BTreeMap::new(),
+                    lost: BTreeMap::new(),
                 });
                 let copies = std::iter::repeat_n(*id, arrivals);
                 told.arrived.entry((from, number)).or_default().extend(copies);
@@ -120,7 +120,7 @@ impl Told {
     /// Compares the numbers that arrived with the adds that other nodes acknowledged.
     fn cause(&self, timeline: &Timeline<'_>, acceptable: &AcceptableSums) -> Option<Cause> {
         let reader = timeline.run.history[self.read].node;
-        let mut due: SlabMap<(u16, i128), i128> = SlabMap::new();
+        let mut due: BTreeMap<(u16, i128), i128> = BTreeMap::new();
         for op in timeline.run.history.iter().filter(|op| op.is_ok() && op.node != reader) {
             if let Some(delta) = op.delta().filter(|delta| *delta != 0) {
                 *due.entry((op.node, delta.into())).or_default() += 1;

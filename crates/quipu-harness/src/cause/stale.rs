@@ -7,7 +7,6 @@ use quipu_node::{KvRequest, Service, Value};
 use super::reading::{Way, number};
 use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind};
-use crate::sort;
 use crate::words::counted;
 
 /// A key of a service.
@@ -198,7 +197,7 @@ pub(super) fn behind(old: &Exchange<'_>) -> Option<String> {
     let key = key_of(old)?;
     let missed: Vec<_> = old.seen.missed.iter().filter(|change| change.key == *key).collect();
     let mut by: Vec<String> = missed.iter().map(|change| change.by.to_string()).collect();
-    sort::ascending(&mut by);
+    by.sort();
     by.dedup();
     // If very many changes were missed, only the newest are listed.
     if by.is_empty() {

@@ -4,13 +4,13 @@
 //! only when computed from a value that its node had seen earlier, it overwrote the changes made since. A change that
 //! matches only an add already carried out repeated that add.
 
+use std::collections::BTreeMap;
+
 use quipu_node::KvRequest;
 
 use super::reading::number;
 use super::stale::{Key, key_of, last_change};
 use super::timeline::{Exchange, Timeline};
-use crate::maps::SlabMap;
-use crate::sort;
 
 /// The mistakes among the changes of some keys.
 #[derive(Debug, Default)]
@@ -115,8 +115,8 @@ impl<'a> Changes<'a> {
 const IN_FLIGHT_MAX: usize = 128;
 
 /// The adds of each node in the order of arrival.
-fn adds<'a>(timeline: &Timeline<'a>) -> SlabMap<u16, Vec<Adding<'a>>> {
-    let mut adds: SlabMap<u16, Vec<Adding<'a>>> = SlabMap::new();
+fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
+    let mut adds: BTreeMap<u16, Vec<Adding<'a>>> = BTreeMap::new();
     for (operation, (op, asked)) in timeline.run.history.iter().zip(&timeline.operations).enumerate() {
         if let (Some(delta), Some(received)) = (op.delta(), asked.received) {
             let replied = asked.reply.map(|(_, replied)| replied);
@@ -124,7 +124,9 @@ fn adds<'a>(timeline: &Timeline<'a>) -> SlabMap<u16, Vec<Adding<'a>>> {
             adds.entry(op.node).or_default().push(add);
         }
     }
-    adds.update_all(|adds| sort::by_key(adds, |add| add.received));
+    for adds in adds.values_mut() {
+        adds.sort_by_key(|add| add.received);
+    }
     adds
 }
 

@@ -6,7 +6,6 @@ use quipu_sim::{Endpoint, Fault, LossCause, Observation, StoreChange, TraceEvent
 
 use crate::check::{Checked, Validity};
 use crate::history::{Operation, Run};
-use crate::sort;
 use crate::words::{are, counted};
 
 /// The maximum number of sentences. The middle of a longer story is left out.
@@ -34,7 +33,7 @@ pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
     let mut told = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     told.extend(run.faults.iter().map(fault));
-    sort::by_key(&mut told, |sentence| sentence.at);
+    told.sort_by_key(|sentence| sentence.at);
     let mut story = shortened(with_silences(told));
     story.extend(verdict(run, checked).into_iter().map(|text| Sentence::new(None, text)));
     story

@@ -2,11 +2,12 @@
 //!
 //! Times are positions in the trace, which also order events with equal clock readings.
 
+use std::collections::BTreeMap;
+
 use quipu_node::{KvRequest, Service, Value};
 use quipu_sim::{Endpoint, LossCause, Observation, TraceEvent, TraceKind};
 
 use crate::history::{Operation, Run, first_client};
-use crate::maps::SlabMap;
 
 /// The trace of one run, indexed. Building it costs time linear in the trace.
 #[derive(Debug)]
@@ -16,9 +17,9 @@ pub(super) struct Timeline<'a> {
     pub(super) operations: Vec<Asked>,
     /// The requests that services carried out, in order.
     pub(super) exchanges: Vec<Exchange<'a>>,
-    pub(super) passages: SlabMap<u64, Passage>,
+    pub(super) passages: BTreeMap<u64, Passage>,
     /// The crashes of each node.
-    crashes: SlabMap<u16, Vec<usize>>,
+    crashes: BTreeMap<u16, Vec<usize>>,
 }
 
 /// The messages of one client operation.
@@ -59,10 +60,10 @@ impl<'a> Timeline<'a> {
             run,
             operations: vec![Asked::default(); run.history.len()],
             exchanges: Vec::new(),
-            passages: SlabMap::new(),
-            crashes: SlabMap::new(),
+            passages: BTreeMap::new(),
+            crashes: BTreeMap::new(),
         };
-        let mut clients = Clients { first: first_client(node_count), next: 0, asking: SlabMap::new() };
+        let mut clients = Clients { first: first_client(node_count), next: 0, asking: BTreeMap::new() };
         for (at, event) in run.trace.iter().enumerate() {
             timeline.take(at, event, &mut clients);
         }
@@ -181,7 +182,7 @@ struct Clients {
     /// Clients below this number only set up nodes.
     first: u32,
     next: usize,
-    asking: SlabMap<u32, usize>,
+    asking: BTreeMap<u32, usize>,
 }
 
 impl Clients {

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::sort;
-
 /// The set {definite + sum of any subset of the indeterminate deltas}, as closed intervals in ascending order.
 ///
 /// Thousands of indeterminate adds stay fast. Workloads use small deltas, so the reachable sums are a bit set over a
@@ -105,7 +103,7 @@ fn sparse(counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
         let bundle = i128::try_from(bundle).unwrap_or(i128::MAX >> 1);
         let mut all: Vec<_> = intervals.iter().map(|(from, to)| (from + bundle, to + bundle)).collect();
         all.extend(&intervals);
-        sort::ascending(&mut all);
+        all.sort_unstable();
         intervals.clear();
         // Too many intervals. Closing gaps may accept a wrong value, but never rejects a right one.
         let reach = if all.len() > INTERVALS_MAX { bundle } else { 1 };

@@ -13,8 +13,6 @@ use super::finals::Problem;
 use super::lives::{Doubts, Lives};
 use super::names::{Asked, Names, Removes, Taken};
 use crate::history::Operation;
-use crate::maps::SlabMap;
-use crate::sort;
 
 pub(crate) const LEFT: &str = "a removal or replacement was incomplete";
 
@@ -25,9 +23,9 @@ const OVERDUE_MIN: usize = 3;
 /// The contributions of a history by key.
 pub(crate) struct Ledger<'a, K> {
     history: &'a [Operation],
-    keys: SlabMap<K, Vec<Made>>,
+    keys: BTreeMap<K, Vec<Made>>,
     /// The contributions that each operation removed, as far as they are named.
-    pub(crate) taken: SlabMap<usize, Taken>,
+    pub(crate) taken: BTreeMap<usize, Taken>,
     /// Replies that cannot be true.
     pub(crate) problems: Vec<Problem>,
 }
@@ -74,7 +72,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Self {
         let took_effect = history.iter().enumerate().filter(|(_, op)| lives.last_effect(op).is_some());
-        let asked: SlabMap<usize, Asked<K>> =
+        let asked: BTreeMap<usize, Asked<K>> =
             took_effect.filter_map(|(index, op)| Some((index, asked(index, op)?))).collect();
         let mut names = Names::new(history, &asked);
         let problems = std::mem::take(&mut names.problems);
@@ -163,7 +161,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     fn left_behind(
         &self,
         lives: &Lives,
-        asked: &SlabMap<usize, Asked<K>>,
+        asked: &BTreeMap<usize, Asked<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Vec<Problem> {
         let reads = lives.last_reads(self.history);
@@ -224,7 +222,7 @@ impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
     pub(crate) fn new(ledger: &'l Ledger<'a, K>) -> Self {
         let all = ledger.keys.iter().flat_map(|(key, made)| made.iter().map(move |made| (key, made)));
         let mut coming: Vec<_> = all.collect();
-        sort::by_key(&mut coming, |(_, made)| std::cmp::Reverse(made.op));
+        coming.sort_by_key(|(_, made)| std::cmp::Reverse(made.op));
         Self { ledger, coming, keys: BTreeMap::new() }
     }
 
@@ -282,19 +280,19 @@ fn is_known(op: &Operation, here: &Operation) -> bool {
 }
 
 /// The time spans of the operations that may have removed something, by key; `None` stands for all keys.
-type Spans<'k, K> = SlabMap<Option<&'k K>, Vec<(Time, Time)>>;
+type Spans<'k, K> = BTreeMap<Option<&'k K>, Vec<(Time, Time)>>;
 
 /// Collects the contributions, and the operations that removed each of them or may have.
 fn keys<K: Ord + Clone>(
     lives: &Lives,
     history: &[Operation],
-    asked: &SlabMap<usize, Asked<K>>,
-    taken: &SlabMap<usize, Taken>,
-) -> SlabMap<K, Vec<Made>> {
-    let mut removed_by: SlabMap<usize, Vec<usize>> = SlabMap::new();
-    let mut doubts: Spans<'_, K> = SlabMap::new();
-    let mut waits: Spans<'_, K> = SlabMap::new();
-    let mut named_in_doubt: SlabMap<usize, Time> = SlabMap::new();
+    asked: &BTreeMap<usize, Asked<K>>,
+    taken: &BTreeMap<usize, Taken>,
+) -> BTreeMap<K, Vec<Made>> {
+    let mut removed_by: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    let mut doubts: Spans<'_, K> = BTreeMap::new();
+    let mut waits: Spans<'_, K> = BTreeMap::new();
+    let mut named_in_doubt: BTreeMap<usize, Time> = BTreeMap::new();
     for (index, Asked { removes, .. }) in asked {
         let op = &history[*index];
         let key = match removes {
@@ -320,13 +318,13 @@ fn keys<K: Ord + Clone>(
     }
     let [doubts, waits] = [doubts, waits].map(|of_keys| {
         let of_keys = of_keys.into_iter().map(|(key, spans)| (key, spans.into_iter().collect()));
-        of_keys.collect::<SlabMap<Option<&K>, Doubts>>()
+        of_keys.collect::<BTreeMap<Option<&K>, Doubts>>()
     });
-    let mut keys: SlabMap<K, Vec<Made>> = SlabMap::new();
+    let mut keys: BTreeMap<K, Vec<Made>> = BTreeMap::new();
     for (index, asked) in asked {
         let op = &history[*index];
         let Some(key) = asked.makes.as_ref().filter(|_| is_made(op)) else { continue };
-        let first = |of_keys: &SlabMap<Option<&K>, Doubts>| {
+        let first = |of_keys: &BTreeMap<Option<&K>, Doubts>| {
             let about = |key: Option<&K>| of_keys.get(&key).and_then(|doubts| doubts.about(op.invoked));
             [about(Some(key)), about(None), named_in_doubt.get(index).copied()].into_iter().flatten().min()
         };

@@ -5,6 +5,8 @@
 //! can still carry it out elsewhere. The doubt therefore ends after the error or the death, plus the longest time that
 //! a message can be in transit.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_node::Time;
@@ -14,17 +16,15 @@ use crate::history::{
     Action, CLIENT_TIMEOUT, HistoryEvent, LatencyDistribution, Operation, Options, Outcome, events,
     fault_window,
 };
-use crate::maps::SlabMap;
-use crate::sort;
 
 /// The times at which each node was dead, restarted or paused.
 pub(crate) struct Lives {
     /// For each node, the spans from its death to its restart.
-    outages: SlabMap<u16, Vec<Span>>,
+    outages: BTreeMap<u16, Vec<Span>>,
     pauses: Vec<(u16, Span)>,
     /// The times at which each node began a new life, or may have. If a node exited by itself, only its restart is
     /// known.
-    starts: SlabMap<u16, Vec<Time>>,
+    starts: BTreeMap<u16, Vec<Time>>,
     /// The spans in which links between nodes, or to the services, were cut.
     cuts: Vec<Span>,
     /// The longest time that a message is in transit, not counting pauses of its receiver.
@@ -46,9 +46,9 @@ impl Lives {
     /// Derives the lives of a run's nodes from its faults, which are in order of time.
     pub(crate) fn new(options: &Options, faults: &[(Time, Fault)]) -> Self {
         let mut lives = Self {
-            outages: SlabMap::new(),
+            outages: BTreeMap::new(),
             pauses: Vec::new(),
-            starts: SlabMap::new(),
+            starts: BTreeMap::new(),
             cuts: cuts(faults),
             under_way: under_way(options, faults),
             options: options.clone(),
@@ -117,7 +117,7 @@ impl Lives {
 
     /// For each operation, the last read of its node that ended before it began, in the same life of the node.
     pub(crate) fn last_reads(&self, history: &[Operation]) -> Vec<Option<usize>> {
-        let mut last: SlabMap<u16, usize> = SlabMap::new();
+        let mut last: BTreeMap<u16, usize> = BTreeMap::new();
         let mut before = vec![None; history.len()];
         for HistoryEvent { operation, is_completion, .. } in events(history) {
             let op = &history[operation];
@@ -211,7 +211,7 @@ impl FromIterator<(Time, Time)> for Doubts {
     /// Takes for each operation its invocation, and the last time at which it may have begun to take effect.
     fn from_iter<I: IntoIterator<Item = (Time, Time)>>(spans: I) -> Self {
         let mut spans: Vec<Span> = spans.into_iter().map(|(from, to)| Span { from, to }).collect();
-        sort::latest_first(&mut spans, |span| span.to);
+        spans.sort_by_key(|span| Reverse(span.to));
         let mut earliest = NEVER;
         for span in &mut spans {
             earliest = earliest.min(span.from);

@@ -7,12 +7,11 @@
 //! Some servers acknowledge without names. Such a removal has certainly removed what its own node had acknowledged
 //! before, and possibly any other change that was present.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use super::finals::Problem;
 use crate::history::Operation;
-use crate::maps::SlabMap;
 use crate::words::counted;
 
 /// Any other problem may be a consequence of this one.
@@ -66,20 +65,20 @@ pub(crate) struct Taken {
 /// The names in all replies of a history.
 pub(crate) struct Names<'a, K> {
     history: &'a [Operation],
-    asked: &'a SlabMap<usize, Asked<K>>,
+    asked: &'a BTreeMap<usize, Asked<K>>,
     /// The operation that made the change of each name.
-    makers: SlabMap<&'a str, usize>,
+    makers: BTreeMap<&'a str, usize>,
     /// The operations that may have made a contribution whose name is unknown.
     nameless: Vec<usize>,
     /// For each reply, the changes that it names as removed.
-    removed: SlabMap<usize, Taken>,
+    removed: BTreeMap<usize, Taken>,
     /// Replies that cannot be true.
     pub(crate) problems: Vec<Problem>,
 }
 
 impl<'a, K: Ord> Names<'a, K> {
     /// Reads the replies to the operations in `asked`, which are those that may have taken effect.
-    pub(crate) fn new(history: &'a [Operation], asked: &'a SlabMap<usize, Asked<K>>) -> Self {
+    pub(crate) fn new(history: &'a [Operation], asked: &'a BTreeMap<usize, Asked<K>>) -> Self {
         let nameless = asked
             .iter()
             .filter(|(op, asked)| asked.makes.is_some() && !history[**op].is_ok())
@@ -87,9 +86,9 @@ impl<'a, K: Ord> Names<'a, K> {
         let mut names = Self {
             history,
             asked,
-            makers: SlabMap::new(),
+            makers: BTreeMap::new(),
             nameless: nameless.collect(),
-            removed: SlabMap::new(),
+            removed: BTreeMap::new(),
             problems: Vec::new(),
         };
         names.read_made();
@@ -142,7 +141,7 @@ impl<'a, K: Ord> Names<'a, K> {
     /// Records which changes each reply names as removed, and checks that they can have been present.
     fn read_removed(&mut self) {
         let mut unknown = BTreeSet::new();
-        let mut unnamed: SlabMap<u16, Vec<usize>> = SlabMap::new();
+        let mut unnamed: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
         for (index, asked) in self.asked {
             let op = &self.history[*index];
             if op.is_ok() && op.change().is_none() {

@@ -1,7 +1,6 @@
 //! The smallest contradictions in a history: the few operations that cannot all have happened as they were answered.
 
 use crate::history::{Action, Operation, Outcome};
-use crate::sort;
 use crate::words::counted;
 use quipu_node::{MicroOperation, Reply, Value};
 
@@ -43,7 +42,7 @@ impl Proof {
         let mut told = self.operations.clone();
         if !self.is_of_transactions(history) {
             told.extend(&self.sources);
-            sort::by_key(&mut told, |index| (history[*index].invoked, *index));
+            told.sort_by_key(|index| (history[*index].invoked, *index));
         }
         told
     }

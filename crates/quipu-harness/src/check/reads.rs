@@ -4,13 +4,13 @@
 //! only with what its own node acknowledged and with what was invoked at all. They are reported separately from
 //! Maelstrom's verdict, and count only under `strict`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::Lives;
 use crate::history::{Answer, Operation, Outcome};
-use crate::maps::SlabMap;
 
 /// One check of all reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ fn final_reads(history: &[Operation]) -> ReadCheck {
 fn answers(lives: &Lives, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("every-node-answers");
     let asked = history.iter().enumerate().rev().filter(|(_, op)| lives.is_up(op) && !op.is_interrupted());
-    let first: SlabMap<u16, usize> = asked.map(|(index, op)| (op.node, index)).collect();
+    let first: BTreeMap<u16, usize> = asked.map(|(index, op)| (op.node, index)).collect();
     for (node, index) in first {
         check.note(index, silence(history, node));
     }
@@ -138,7 +138,7 @@ fn answers(lives: &Lives, history: &[Operation]) -> ReadCheck {
 /// loses none.
 fn refusing(lives: &Lives, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("requests-served");
-    let mut kinds: SlabMap<(u16, &str), (usize, u32, u32)> = SlabMap::new();
+    let mut kinds: BTreeMap<(u16, &str), (usize, u32, u32)> = BTreeMap::new();
     // The port of a server that does not run refuses connections at once.
     let is_asked = |(_, op): &(usize, &Operation)| op.answer.is_understood() && lives.is_up(op);
     for (index, op) in history.iter().enumerate().filter(is_asked) {

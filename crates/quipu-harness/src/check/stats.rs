@@ -8,7 +8,6 @@ use serde_json::json;
 use super::reads::ANSWERS_MIN;
 use super::{Finding, Lives, Validity};
 use crate::history::{Operation, Options, Outcome};
-use crate::maps::{SlabMap, inserted};
 
 /// Numbers of operations, overall and by function.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,7 +83,7 @@ impl Stats {
         };
         let is_unknown = !silent.is_empty() && without_success().all(|(_, counts)| is_short(counts));
         let by_function: serde_json::Map<_, _> =
-            inserted(self.by_function.iter().map(|(name, counts)| ((*name).to_owned(), counts.to_json())));
+            self.by_function.iter().map(|(name, counts)| ((*name).to_owned(), counts.to_json())).collect();
         let mut details = self.all.to_json();
         details["by-f"] = by_function.into();
         let hint = if is_unknown { "; a longer run may show more" } else { "" };
@@ -134,7 +133,7 @@ pub(crate) fn node_availability(
     let is_counted = |index: usize, op: &Operation| {
         lives.is_up(op) && !op.is_interrupted() && !(op.is_refused() && refusable[index])
     };
-    let mut kinds: SlabMap<(u16, &str), Served> = SlabMap::new();
+    let mut kinds: BTreeMap<(u16, &str), Served> = BTreeMap::new();
     for (index, op) in history.iter().enumerate().filter(|(index, op)| is_counted(*index, op)) {
         // There are few final reads, and the verdict depends on them.
         let kind = if op.is_final { "read at the end" } else { op.action.name() };

@@ -1,10 +1,9 @@
 //! The bodies of messages, kept until the run has been judged and written.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-
-use crate::maps::SlabMap;
 
 /// Maximum total size of the bodies. Later ones are dropped. A message without a body is never used as evidence.
 const BYTES_MAX: usize = 256 << 20;
@@ -12,7 +11,7 @@ const BYTES_MAX: usize = 256 << 20;
 /// JSON bodies by message number. Clones share the text.
 #[derive(Clone, Debug, Default)]
 pub struct Bodies {
-    by_message: SlabMap<u64, Kept>,
+    by_message: BTreeMap<u64, Kept>,
     bytes: usize,
 }
 

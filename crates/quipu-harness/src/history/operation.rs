@@ -10,7 +10,6 @@ use quipu_node::{Answer as KvAnswer, Change, ErrorKind, LogReply, MicroOperation
 use quipu_sim::Fault;
 
 use super::Action;
-use crate::maps::inserted;
 use crate::words::counted;
 
 /// Time that a client waits for an answer, as in Maelstrom.
@@ -210,7 +209,7 @@ fn fault_line(at: Time, fault: &Fault) -> Body {
     };
     let fields = [("time", at.as_nanos().into()), ("type", "info".into()), ("process", NEMESIS.into())];
     let fields = fields.into_iter().chain([("f", name), ("value", details)]);
-    inserted(fields.map(|(key, value)| (key.into(), value)))
+    fields.map(|(key, value)| (key.into(), value)).collect()
 }
 
 /// The process of faults in a history.

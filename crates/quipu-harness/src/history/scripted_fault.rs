@@ -1,5 +1,6 @@
 //! Faults that the user schedules, such as `3:kill:n0`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -7,8 +8,6 @@ use std::time::Duration;
 use quipu_sim::{Fault, Partition, PartitionKind};
 
 use super::{OptionError, Options, TimedFault, named};
-use crate::maps::inserted;
-use crate::sort;
 
 /// A fault at a given time of the load. Its text form is `SECONDS:KIND:NODE`, or `SECONDS:heal`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +57,7 @@ impl ScriptedFault {
             };
             faults.push(TimedFault { at: scripted.at, fault });
         }
-        sort::by_key(&mut faults, |timed| timed.at);
+        faults.sort_by_key(|timed| timed.at);
         Ok(faults)
     }
 }
@@ -73,8 +72,8 @@ impl ScriptedKind {
             Self::Pause => Fault::Pause(vec![node]),
             Self::Resume => Fault::Resume(vec![node]),
             Self::Isolate => Fault::Partition(Partition::isolating(&[node], node_count)),
-            Self::BlockInbound => one_way(inserted([(node, inserted(others))])),
-            Self::BlockOutbound => one_way(inserted(others.map(|other| (other, inserted([node]))))),
+            Self::BlockInbound => one_way(BTreeMap::from([(node, others.collect())])),
+            Self::BlockOutbound => one_way(others.map(|other| (other, BTreeSet::from([node]))).collect()),
         }
     }
 }

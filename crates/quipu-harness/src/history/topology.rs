@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::named;
-use crate::maps::inserted;
 
 /// The shape of a cluster, which determines each node's neighbours. The shapes are Maelstrom's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +36,7 @@ impl Topology {
         if self == Self::Line && count < 2 {
             return BTreeMap::new();
         }
-        let mut neighbours: BTreeMap<u16, Vec<u16>> = inserted((0..count).map(|node| (node, Vec::new())));
+        let mut neighbours: BTreeMap<u16, Vec<u16>> = (0..count).map(|node| (node, Vec::new())).collect();
         let side = (1..=count).find(|side| u32::from(*side).pow(2) >= u32::from(count)).unwrap_or(1);
         for a in 0..count {
             for b in (0..count).filter(|b| *b != a && self.joins(a, *b, side)) {

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use quipu_node::Value;
 
 use super::event::{Event, EventKind};
-use crate::maps::inserted;
 use crate::workload::COMMITTED_OFFSETS;
 
 /// The checks of what is not recorded.
@@ -21,7 +20,7 @@ pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
     // A printed history lacks the marks. At the end of a run, new clients do nothing but poll.
     if is_whole && !events.iter().any(|event| event.is_final) {
         let sent = events.iter().rposition(|event| event.function == "send").unwrap_or_default();
-        let earlier: BTreeSet<_> = inserted(events[..sent].iter().map(|event| event.process));
+        let earlier: BTreeSet<_> = events[..sent].iter().map(|event| event.process).collect();
         for event in events[sent..].iter_mut().filter(|event| event.function == "assign") {
             event.is_final = !earlier.contains(&event.process);
         }

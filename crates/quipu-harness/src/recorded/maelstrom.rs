@@ -13,7 +13,6 @@ use super::event::{Event, EventKind};
 use super::options_of;
 use super::place::Place;
 use crate::history::{Named, Options, Workload};
-use crate::maps::inserted;
 
 /// Functions that only one workload has.
 const BY_FUNCTION: [(&str, Workload); 9] = [
@@ -105,9 +104,9 @@ pub(super) fn own_value(workload: Workload, event: &Event) -> Value {
 /// The number of workers. A process that gives up on an operation is followed by the one whose number is higher by the
 /// number of workers, so this is the smallest number that explains all processes.
 pub(super) fn workers_of(events: &[Event]) -> u32 {
-    let processes: BTreeSet<u32> = inserted(events.iter().filter_map(|event| event.process));
+    let processes: BTreeSet<u32> = events.iter().filter_map(|event| event.process).collect();
     let gave_up = events.iter().filter(|event| event.kind == EventKind::Info);
-    let gave_up: BTreeSet<u32> = inserted(gave_up.filter_map(|event| event.process));
+    let gave_up: BTreeSet<u32> = gave_up.filter_map(|event| event.process).collect();
     let Some(last) = processes.last().copied() else { return 1 };
     let explains =
         |workers: &u32| processes.range(workers..).all(|process| gave_up.contains(&(process - workers)));
@@ -128,12 +127,12 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
         ("start-partition", Some([_, Value::Map(cut)])) => {
             let senders = |names: &Value| -> Option<BTreeSet<u16>> {
                 let numbers = names.as_list()?.iter().map(|name| number(name.as_text()?));
-                numbers.collect::<Option<Vec<_>>>().map(inserted)
+                numbers.collect()
             };
             let blocked = cut.iter().map(|(receiver, names)| Some((number(receiver)?, senders(names)?)));
             Some(Fault::Partition(Partition {
                 kind: PartitionKind::Majority,
-                blocked: inserted(blocked.collect::<Option<Vec<_>>>()?),
+                blocked: blocked.collect::<Option<_>>()?,
             }))
         }
         ("stop-partition", _) => Some(Fault::Heal),

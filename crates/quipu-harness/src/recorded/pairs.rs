@@ -1,11 +1,12 @@
 //! Pairs the events of a history to operations.
 
+use std::collections::BTreeMap;
+
 use quipu_maelstrom::{ERROR_CODES, to_json};
 use quipu_node::{ErrorKind, Time, Value};
 
 use super::event::{Event, EventKind};
 use crate::history::{Action, Answer, INTERRUPTED, Operation, Options, Outcome, Workload};
-use crate::maps::SlabMap;
 use crate::workload::{LastRead, rules};
 
 /// The operations of a history, in the order of their invocations. `options` tells the workload, and with it the form of
@@ -16,7 +17,7 @@ pub(super) fn operations(
     value_of: impl Fn(&Event) -> Value,
 ) -> Result<Vec<Operation>, String> {
     let mut history: Vec<Operation> = Vec::new();
-    let mut open: SlabMap<u32, usize> = SlabMap::new();
+    let mut open: BTreeMap<u32, usize> = BTreeMap::new();
     let ended = events.iter().map(|event| event.at).max().unwrap_or(Time::ZERO);
     for event in events {
         let Some(process) = event.process else { continue };

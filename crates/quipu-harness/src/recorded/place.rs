@@ -1,9 +1,9 @@
 //! Finds the history that a path means: a file, a folder, stdin, or a file in an archive.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::maps::SlabMap;
 use crate::packed::{Archive, Content, unpack};
 use crate::text_file;
 
@@ -159,7 +159,7 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
         return Ok(name.clone());
     }
     let folder = |name: &str| name.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
-    let mut best: SlabMap<String, &String> = SlabMap::new();
+    let mut best: BTreeMap<String, &String> = BTreeMap::new();
     for name in names.iter().filter(|name| rank(name).is_some()) {
         let known = best.entry(folder(name)).or_insert(name);
         if rank(name) < rank(known) {

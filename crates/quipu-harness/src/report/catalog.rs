@@ -11,7 +11,6 @@ use serde_json::Value as Json;
 
 use super::page::{ListedRun, Verdict, render_list};
 use super::store::StoreError;
-use crate::sort;
 
 /// The name of the folder.
 pub const NAME: &str = "store";
@@ -79,7 +78,7 @@ impl Catalog {
             let written = run.join("results.json").metadata().and_then(|file| file.modified());
             found.extend(written.ok().map(|written| (written, run)));
         }
-        sort::ascending(&mut found);
+        found.sort();
         found.iter().rev().filter_map(|(written, run)| self.listed(*written, run)).collect()
     }
 

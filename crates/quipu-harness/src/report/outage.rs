@@ -7,7 +7,6 @@ use quipu_sim::Fault;
 use serde_json::{Value as Json, json};
 
 use crate::history::{Options, Run};
-use crate::sort;
 use crate::words::counted;
 use crate::workload::rules;
 
@@ -35,7 +34,7 @@ impl Outage {
         let progress = load().filter(|op| rules(options.workload).is_progress(op)).map(|op| op.completed);
         let mut moments: Vec<Time> = progress.filter(|at| begin < *at && *at < end).collect();
         moments.extend([begin, end]);
-        sort::by_time(&mut moments, |at| *at);
+        moments.sort_unstable();
         let (duration, until) = moments.windows(2).map(|gap| (gap[1].since(gap[0]), gap[1])).max()?;
         let errors = load().filter(|op| !op.is_ok() && op.completed > begin).count();
         (!healthy.is_empty()).then_some(Self { healthy, duration, has_ended: until < end, errors })

@@ -5,8 +5,6 @@ use serde_json::{Map, Value as Json, json};
 use super::outage::Outage;
 use crate::check::{Checked, Validity};
 use crate::history::{MistakeKind, Operation, Options, Outcome, Run, fault_window, per_operation};
-use crate::maps::inserted;
-use crate::sort;
 use crate::statistics::quantile;
 use quipu_sim::MessageCounts;
 
@@ -39,7 +37,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     for finding in &checked.findings {
         results.insert(finding.name.into(), finding.to_json());
     }
-    let reads: Map<_, _> = inserted(checked.reads.iter().map(|check| (check.name.into(), check.to_json())));
+    let reads: Map<_, _> = checked.reads.iter().map(|check| (check.name.into(), check.to_json())).collect();
     results.insert("reads".into(), Json::Object(reads));
     results.insert("failure-kinds".into(), json!(checked.kinds));
     results.insert("causes".into(), checked.causes.iter().map(|cause| cause.to_json(run)).collect());
@@ -52,7 +50,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     results.insert("faults".into(), json!(fault_window::windows(&run.faults, run.ended)));
     let occurred =
         fault_window::occurred(run).into_iter().map(|faults| (faults.kind.into(), json!(faults.count)));
-    results.insert("fault-counts".into(), Json::Object(inserted(occurred)));
+    results.insert("fault-counts".into(), Json::Object(occurred.collect()));
     results.extend(Outage::of(options, run).map(|outage| ("outage".into(), outage.to_json())));
     results.insert("mistakes".into(), json!(run.mistakes));
     Json::Object(results)
@@ -80,7 +78,7 @@ fn latencies(history: &[Operation]) -> Json {
     let mut all = Map::new();
     all.insert("all".into(), quantiles(history.iter()));
     let mut names: Vec<_> = history.iter().map(|op| op.action.name()).collect();
-    sort::ascending(&mut names);
+    names.sort_unstable();
     names.dedup();
     for name in names {
         all.insert(name.into(), quantiles(history.iter().filter(|op| op.action.name() == name)));
@@ -100,6 +98,6 @@ pub fn sorted_latencies<'a>(operations: impl Iterator<Item = &'a Operation>) -> 
         .filter(|op| matches!(op.outcome, Outcome::Ok(_)))
         .map(|op| op.completed.since(op.invoked).as_secs_f64() * 1000.0)
         .collect();
-    sort::by(&mut sorted, f64::total_cmp);
+    sorted.sort_by(f64::total_cmp);
     sorted
 }

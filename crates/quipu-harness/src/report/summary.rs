@@ -11,7 +11,6 @@ use super::results::sorted_latencies;
 use crate::cause;
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
 use crate::history::{Action, Options, Run};
-use crate::sort;
 use crate::statistics::quantile;
 use crate::words::printable;
 
@@ -121,7 +120,7 @@ fn latencies(run: &Run) -> Vec<String> {
     }
     let history = &run.history;
     let mut names: Vec<_> = history.iter().map(|op| op.action.name()).collect();
-    sort::ascending(&mut names);
+    names.sort_unstable();
     names.dedup();
     let line = |name: &&str| {
         let sorted = sorted_latencies(history.iter().filter(|op| op.action.name() == *name));

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::check::{Cause, Checked, Validity};
 use crate::history::{MistakeKind, Run, fault_window};
-use crate::maps::inserted;
 
 /// The result of an exploration.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -81,7 +80,7 @@ impl Judged {
             operations: run.history.len() as u64,
             server_messages: run.network.servers.msg_count,
             final_reads,
-            mistakes: inserted(run.mistakes.iter().map(|mistake| mistake.kind)),
+            mistakes: run.mistakes.iter().map(|mistake| mistake.kind).collect(),
             faults: fault_window::occurred(run).iter().map(|faults| faults.kind).collect(),
             interrupted: run.interrupted,
             checked,

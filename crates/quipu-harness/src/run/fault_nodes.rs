@@ -1,37 +1,35 @@
 //! The nodes that a fault names, for validating and shrinking scripts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_sim::{Fault, Partition};
-
-use crate::maps::{SlabMap, inserted};
 
 /// Every node that a fault names.
 pub(crate) fn nodes_of(fault: &Fault) -> BTreeSet<u16> {
     match fault {
         Fault::Partition(partition) => {
             let receivers = partition.blocked.keys().copied();
-            inserted(receivers.chain(partition.blocked.values().flatten().copied()))
+            receivers.chain(partition.blocked.values().flatten().copied()).collect()
         }
         Fault::Kill(nodes)
         | Fault::Restart(nodes)
         | Fault::Pause(nodes)
         | Fault::Resume(nodes)
-        | Fault::StorePartition(nodes) => inserted(nodes.iter().copied()),
+        | Fault::StorePartition(nodes) => nodes.iter().copied().collect(),
         Fault::Heal | Fault::StoreHeal | Fault::Slow | Fault::Fast => BTreeSet::new(),
     }
 }
 
 /// The same fault with renumbered nodes. Nodes without a new number are left out.
-pub(crate) fn renumbered(fault: &Fault, numbers: &SlabMap<u16, u16>) -> Fault {
+pub(crate) fn renumbered(fault: &Fault, numbers: &BTreeMap<u16, u16>) -> Fault {
     let list = |nodes: &[u16]| nodes.iter().filter_map(|node| numbers.get(node).copied()).collect::<Vec<_>>();
     match fault {
         Fault::Partition(partition) => {
             let blocked = partition.blocked.iter().filter_map(|(receiver, senders)| {
-                let senders = inserted(senders.iter().filter_map(|sender| numbers.get(sender).copied()));
+                let senders = senders.iter().filter_map(|sender| numbers.get(sender).copied()).collect();
                 numbers.get(receiver).map(|receiver| (*receiver, senders))
             });
-            Fault::Partition(Partition { kind: partition.kind, blocked: inserted(blocked) })
+            Fault::Partition(Partition { kind: partition.kind, blocked: blocked.collect() })
         }
         Fault::Kill(nodes) => Fault::Kill(list(nodes)),
         Fault::Restart(nodes) => Fault::Restart(list(nodes)),
@@ -50,7 +48,7 @@ mod tests {
     fn renumbering_keeps_who_does_not_hear_whom() {
         let fault = Fault::Partition(Partition::isolating(&[4], 5));
         assert_eq!(nodes_of(&fault), (0..5).collect());
-        let smaller = renumbered(&fault, &SlabMap::from_iter([(1, 0), (4, 1)]));
+        let smaller = renumbered(&fault, &BTreeMap::from_iter([(1, 0), (4, 1)]));
         assert_eq!(
             smaller,
             Fault::Partition(Partition { kind: kind_of(&fault), ..Partition::isolating(&[1], 2) })
@@ -66,6 +64,9 @@ mod tests {
 
     #[test]
     fn a_fault_of_nodes_that_are_gone_names_nobody() {
-        assert_eq!(renumbered(&Fault::Kill(vec![1, 2]), &SlabMap::from_iter([(2, 0)])), Fault::Kill(vec![0]));
+        assert_eq!(
+            renumbered(&Fault::Kill(vec![1, 2]), &BTreeMap::from_iter([(2, 0)])),
+            Fault::Kill(vec![0])
+        );
     }
 }

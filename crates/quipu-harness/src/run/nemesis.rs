@@ -6,7 +6,6 @@ use quipu_node::Rng;
 use quipu_sim::{Fault, Partition, PartitionKind};
 
 use crate::history::{NemesisKind, Options, TimedFault};
-use crate::sort;
 
 /// The faults of a run, in order of time: the scripted ones, and those of the nemesis.
 ///
@@ -44,7 +43,7 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
             at += step;
         }
     }
-    sort::by_key(&mut faults, |timed| timed.at);
+    faults.sort_by_key(|timed| timed.at);
     faults
 }
 
@@ -125,7 +124,7 @@ fn some_nodes(count: u16, rng: &mut Rng) -> Vec<u16> {
         _ => count,
     };
     nodes.truncate(usize::from(size.max(1)));
-    sort::ascending(&mut nodes);
+    nodes.sort_unstable();
     nodes
 }
 

@@ -12,7 +12,6 @@ use crate::history::{
     Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan, Progress, Run,
     ScriptedOperation, SetupError, TimedFault, first_client,
 };
-use crate::maps::inserted;
 use crate::workload::{Generator, LastRead, rules};
 use crate::world::{Arrival, World};
 
@@ -168,7 +167,7 @@ impl<'a> Runner<'a> {
 
     /// Sends every node the workload's set-up request and waits for all answers.
     fn set_up(&mut self) -> Result<(), SetupError> {
-        let mut waiting: BTreeSet<u16> = inserted(0..self.options.node_count);
+        let mut waiting: BTreeSet<u16> = (0..self.options.node_count).collect();
         if self.ask_set_up(&waiting) {
             let until = self.world.now() + CLIENT_TIMEOUT;
             while !waiting.is_empty() {
@@ -537,7 +536,7 @@ impl<'a> Runner<'a> {
             quipu_sim::Fault::Resume(nodes) => self.paused.retain(|node| !nodes.contains(node)),
             // A killed node has lost the set-up request.
             quipu_sim::Fault::Restart(nodes) => {
-                let again = inserted(nodes.iter().copied().filter(|node| self.down.remove(node)));
+                let again = nodes.iter().copied().filter(|node| self.down.remove(node)).collect();
                 self.ask_set_up(&again);
             }
             _ => {}

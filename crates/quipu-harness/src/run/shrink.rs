@@ -11,6 +11,7 @@
 //! A run of an external program costs a hundred times more, mostly for its operations. Its shrinking therefore begins
 //! with very short runs, and draws longer ones only if none of them fails.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -18,8 +19,6 @@ use super::fault_nodes::{self, nodes_of};
 use super::{simulate, world_seed};
 use crate::check::{Checked, Validity};
 use crate::history::{Action, Options, Plan, Run, Script, Workload};
-use crate::maps::SlabMap;
-use crate::sort;
 use crate::workload::same_kind;
 use crate::world::MakeNode;
 
@@ -289,9 +288,9 @@ impl<'a> Search<'a> {
         let idle = options.idle_nodes;
         let mut used: Vec<u16> = workers().map(|worker| options.node_of(worker)).chain(0..idle).collect();
         used.extend(script.faults.iter().flat_map(|timed| nodes_of(&timed.fault)));
-        sort::ascending(&mut used);
+        used.sort_unstable();
         used.dedup();
-        let renumbered: SlabMap<u16, u16> = used.iter().copied().zip(0..).collect();
+        let renumbered: BTreeMap<u16, u16> = used.iter().copied().zip(0..).collect();
         let count = u16::try_from(used.len()).unwrap_or(u16::MAX).max(idle + 1);
         if count >= options.node_count {
             return;

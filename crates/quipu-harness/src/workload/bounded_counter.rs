@@ -3,6 +3,7 @@
 //! Final reads must add up, no more may be sold than there is, no read may be below zero, and buyers must be served.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Request, Time};
@@ -13,8 +14,6 @@ use crate::check::finals::{self, Problem};
 use crate::check::reads::{ANSWERS_MIN, SERVED_SHARE};
 use crate::check::{AcceptableSums, Finding, Lives, ReadCheck, Validity};
 use crate::history::{Action, Operation};
-use crate::maps::SlabMap;
-use crate::sort;
 
 const OVERSOLD: &str = "more was sold than was in stock";
 const NEGATIVE: &str = "a read shows a stock below zero";
@@ -83,7 +82,7 @@ fn unsold(history: &[Operation]) -> Option<Problem> {
     let went_out =
         Moves::of(history, |op, delta| (delta < 0 && !op.is_refused()).then_some((op.invoked, -delta)));
     // The buyers who came when there was enough, and those who were served: in total, per node and per quantity.
-    let mut groups: SlabMap<String, (u32, u32)> = SlabMap::new();
+    let mut groups: BTreeMap<String, (u32, u32)> = BTreeMap::new();
     for (op, wanted) in history.iter().filter_map(|op| Some((op, -i128::from(op.delta()?)))) {
         let own = if op.is_refused() { 0 } else { wanted };
         let left = came_in.until(op.invoked) - (went_out.until(op.completed) - own);
@@ -112,7 +111,7 @@ fn oversold(history: &[Operation]) -> Option<Problem> {
         .filter(|(op, delta)| op.is_ok() || (*delta > 0 && op.is_unknown()))
         .map(|(op, delta)| (if delta > 0 { op.invoked } else { op.completed }, Reverse(delta), op))
         .collect();
-    sort::by_key(&mut moves, |(at, delta, _)| (*at, *delta));
+    moves.sort_by_key(|(at, delta, _)| (*at, *delta));
     let mut stock = 0_i128;
     moves.into_iter().find_map(|(_, Reverse(delta), op)| {
         stock += i128::from(delta);
@@ -137,7 +136,7 @@ struct Moves(Vec<(Time, i128)>);
 impl Moves {
     fn of(history: &[Operation], quantity: impl Fn(&Operation, i64) -> Option<(Time, i64)>) -> Self {
         let mut moves: Vec<_> = history.iter().filter_map(|op| quantity(op, op.delta()?)).collect();
-        sort::ascending(&mut moves);
+        moves.sort();
         let mut sum = 0;
         let running = moves.into_iter().map(|(at, quantity)| {
             sum += i128::from(quantity);

@@ -6,7 +6,6 @@ use quipu_node::{NodeId, Request};
 use super::{Generator, LastRead, Rules, set};
 use crate::check::{Finding, Lives, ReadCheck};
 use crate::history::{Action, Operation, Options};
-use crate::maps::inserted;
 
 pub(super) struct Broadcast;
 
@@ -36,7 +35,7 @@ impl Rules for Broadcast {
         let name = |node: &u16| NodeId::new(format!("n{node}"));
         let neighbours = options.topology.neighbours(options.node_count);
         let named = neighbours.iter().map(|(node, list)| (name(node), list.iter().map(name).collect()));
-        Some(Request::Topology(inserted(named)))
+        Some(Request::Topology(named.collect()))
     }
 
     fn is_harmless(&self, action: &Action) -> bool {

@@ -17,7 +17,6 @@ use crate::check::ledger::{Fate, Ledger, Made, Present, View};
 use crate::check::names::{Asked, Removes};
 use crate::check::{AcceptableSums, Finding, Lives, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::{SlabMap, inserted};
 
 const PRODUCTS: [&str; 4] = ["apples", "bread", "cheese", "dates"];
 
@@ -77,7 +76,7 @@ impl Rules for Cart {
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(lives, history);
         let mut check = ReadCheck::new("own-changes");
-        let mut nodes: SlabMap<u16, Present<'_, '_, &str>> = SlabMap::new();
+        let mut nodes: BTreeMap<u16, Present<'_, '_, &str>> = BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
             if let Some(lines) = shown(read) {
                 let present = nodes.entry(read.node).or_insert_with(|| Present::new(&ledger));
@@ -127,7 +126,7 @@ fn shown(op: &Operation) -> Option<Lines> {
         // A quantity of 0 is the same as no line.
         Outcome::Ok(Reply::Lines(lines)) => {
             let lines = lines.iter().filter(|(_, quantity)| **quantity > 0);
-            Some(inserted(lines.map(|(product, quantity)| (Arc::clone(product), *quantity))))
+            Some(lines.map(|(product, quantity)| (Arc::clone(product), *quantity)).collect())
         }
         _ => None,
     }

@@ -1,5 +1,6 @@
 //! `counters`: many counters, some of which are used more often than others. No acknowledged add may be lost.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_maelstrom::ReplyShape;
@@ -10,8 +11,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Lives, Validity};
 use crate::history::{Action, Answer, Operation};
-use crate::maps::SlabMap;
-use crate::sort;
 use crate::words::counted;
 
 const LOST: &str = "lost updates: adds are missing from a final read";
@@ -125,7 +124,7 @@ impl Counted {
     pub fn of(history: &[Operation], stock: i64, client: impl Fn(&Operation) -> u32) -> Self {
         let mut counted = Self::default();
         let mut load: Vec<&Operation> = history.iter().filter(|op| !op.is_final).collect();
-        sort::by_time(&mut load, |op| op.completed);
+        load.sort_by_key(|op| op.completed);
         let sums = counted.count(&load);
         counted.compare_finals(history, stock, &sums);
         counted.look_at_reads(&load, stock, client);
@@ -133,8 +132,8 @@ impl Counted {
     }
 
     /// Counts the outcomes. Returns the acknowledged and the unknown change of each counter.
-    fn count(&mut self, load: &[&Operation]) -> SlabMap<u64, (i64, i64)> {
-        let mut sums: SlabMap<u64, (i64, i64)> = SlabMap::new();
+    fn count(&mut self, load: &[&Operation]) -> BTreeMap<u64, (i64, i64)> {
+        let mut sums: BTreeMap<u64, (i64, i64)> = BTreeMap::new();
         for op in load {
             let Some((key, delta)) = op.count() else { continue };
             let (acknowledged, open) = sums.entry(key).or_default();
@@ -154,11 +153,11 @@ impl Counted {
     }
 
     /// Compares the final values with the acknowledged and the possible changes.
-    fn compare_finals(&mut self, history: &[Operation], stock: i64, sums: &SlabMap<u64, (i64, i64)>) {
+    fn compare_finals(&mut self, history: &[Operation], stock: i64, sums: &BTreeMap<u64, (i64, i64)>) {
         for (acknowledged, _) in sums.values() {
             self.oversold += u64::try_from(-(stock + acknowledged)).unwrap_or(0);
         }
-        let mut seen: SlabMap<u64, Vec<i64>> = SlabMap::new();
+        let mut seen: BTreeMap<u64, Vec<i64>> = BTreeMap::new();
         for (key, value) in history.iter().filter(|op| op.is_final).filter_map(shown) {
             seen.entry(key).or_default().push(value);
         }
@@ -178,14 +177,14 @@ impl Counted {
 
     /// Compares each read with the adds acknowledged before it. `load` is in the order of completion.
     fn look_at_reads(&mut self, load: &[&Operation], stock: i64, client: impl Fn(&Operation) -> u32) {
-        let mut acknowledged: SlabMap<u64, Vec<Time>> = SlabMap::new();
+        let mut acknowledged: BTreeMap<u64, Vec<Time>> = BTreeMap::new();
         for op in load.iter().filter(|op| op.is_ok()) {
             if let Some((key, delta)) = op.count().filter(|(_, delta)| *delta != 0) {
                 debug_assert_eq!(delta.abs(), 1, "each add counts as one");
                 acknowledged.entry(key).or_default().push(op.completed);
             }
         }
-        let mut seen: SlabMap<(u32, u64), Vec<Seen>> = SlabMap::new();
+        let mut seen: BTreeMap<(u32, u64), Vec<Seen>> = BTreeMap::new();
         for op in load {
             let (Some((key, value)), Some((_, delta))) = (shown(op), op.count()) else { continue };
             let seen = seen.entry((client(op), key)).or_default();
@@ -209,7 +208,7 @@ impl Counted {
             self.stale += u64::from(has < before);
             self.staleness.push(missed);
         }
-        sort::durations(&mut self.staleness);
+        self.staleness.sort_unstable();
     }
 }
 

@@ -18,8 +18,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, element_of, probe_keys, with_last_reads, with_other_type};
 use crate::check::{Finding, Lives, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
-use crate::maps::{SlabMap, inserted};
-use crate::sort;
 use crate::words::counted;
 pub(super) use commits::{COMMITS_KEPT, COMMITS_SHARED};
 use offsets::{Numbers, Offset, name};
@@ -67,7 +65,7 @@ impl Rules for Kafka {
             }
             Action::Poll => (offsets::request(LogRequest::Poll, &consumer.next), ReplyShape::Poll),
             Action::PollAll(ends) => {
-                let begin = inserted(ends.keys().map(|key| (name(*key), 0)));
+                let begin = ends.keys().map(|key| (name(*key), 0)).collect();
                 (Request::Log(LogRequest::Poll(begin)), ReplyShape::Poll)
             }
             Action::CommitOffsets => {
@@ -92,7 +90,7 @@ impl Rules for Kafka {
         let counts = |anomaly| is_wrong(anomaly) && (was_read || anomaly != Anomaly::Unseen);
         let mut found: Vec<_> = report.findings.iter().filter(|found| counts(found.anomaly)).collect();
         // Lost messages come first. Most other anomalies explain them.
-        sort::by_key(&mut found, |found| !matches!(found.anomaly, Anomaly::LostWrite | Anomaly::Unseen));
+        found.sort_by_key(|found| !matches!(found.anomaly, Anomaly::LostWrite | Anomaly::Unseen));
         let left_out = report.left_out.iter().filter(|(anomaly, _)| counts(**anomaly));
         let count = found.len() + left_out.map(|(_, count)| count).sum::<usize>();
         let (validity, sentence) = match found.first() {
@@ -140,7 +138,7 @@ impl Rules for Kafka {
     /// Checks that nodes invent no committed offsets, because new clients would skip messages, and that they
     /// lose none.
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut invented: SlabMap<usize, String> = SlabMap::new();
+        let mut invented: BTreeMap<usize, String> = BTreeMap::new();
         let (report, numbers) = check(history);
         for found in report.findings.iter().filter(|found| found.anomaly == Anomaly::UncommittedOffset) {
             invented.entry(found.operations[0]).or_insert_with(|| words(found, &numbers));
@@ -228,11 +226,11 @@ impl Consumer {
                 // message that was read or the next one.
                 let begin = reply.map(offsets::committed).unwrap_or_default();
                 let next = |key| self.next.get(key).or_else(|| begin.get(key)).copied().unwrap_or(0);
-                self.next = inserted(keys.iter().map(|key| (*key, next(key))));
+                self.next = keys.iter().map(|key| (*key, next(key))).collect();
             }
             (Action::PollAll(ends), Some(reply)) => {
                 self.ends.clone_from(ends);
-                self.next = inserted(ends.keys().map(|key| (*key, 0)));
+                self.next = ends.keys().map(|key| (*key, 0)).collect();
                 self.advance(reply);
             }
             (Action::Poll, Some(reply)) => self.advance(reply),
@@ -261,7 +259,7 @@ impl Consumer {
 /// True if a client could poll all logs at the end.
 fn was_read(history: &[Operation]) -> bool {
     let finals = history.iter().filter(|op| op.is_final && !matches!(op.action, Action::Assign { .. }));
-    let last: SlabMap<u32, &Operation> = finals.map(|op| (op.worker, op)).collect();
+    let last: BTreeMap<u32, &Operation> = finals.map(|op| (op.worker, op)).collect();
     last.values().any(|op| op.is_ok())
 }
 
@@ -329,7 +327,7 @@ fn known_offsets(op: &Operation) -> Vec<Offset> {
 /// An operation in the form that the checker reads. True marks what a client does by itself, whatever the node answers.
 fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Action, bool)> {
     let numbered = |offsets: &BTreeMap<u64, Offset>| {
-        inserted(offsets.iter().map(|(key, offset)| (*key, numbers.number(*offset))))
+        offsets.iter().map(|(key, offset)| (*key, numbers.number(*offset))).collect()
     };
     let poll = || {
         let message = |(offset, message): (Offset, &Value)| {

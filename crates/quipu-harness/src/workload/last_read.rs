@@ -1,12 +1,13 @@
 //! The last read of a client, which some operations build on.
 
+use std::collections::BTreeMap;
+
 use quipu_node::{Reply, Value};
 
 use super::lock::held;
 use super::queue::Jobs;
 use super::{Consumer, element_of};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::SlabMap;
 
 /// The last read of a client. A client that gives up on an operation is replaced by one that has read nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -86,7 +87,7 @@ impl LastRead {
 
 /// Pairs each operation of a history with the last read of its client before the operation.
 pub(crate) fn with_last_reads(history: &[Operation]) -> impl Iterator<Item = (&Operation, LastRead)> {
-    let mut workers: SlabMap<u32, LastRead> = SlabMap::new();
+    let mut workers: BTreeMap<u32, LastRead> = BTreeMap::new();
     history.iter().map(move |op| {
         let last_read = workers.entry(op.worker).or_default();
         let before = last_read.clone();

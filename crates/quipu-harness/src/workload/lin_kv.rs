@@ -1,5 +1,7 @@
 //! `lin-kv`: registers by key, each of which must be linearizable.
 
+use std::collections::BTreeMap;
+
 use quipu_histories::register::{self, Access, Verdict, Violation};
 use quipu_histories::{Completion, Operation as Judged};
 use quipu_maelstrom::ReplyShape;
@@ -9,7 +11,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, with_other_type};
 use crate::check::{Finding, Lives, Proof, ReadCheck, Validity};
 use crate::history::{Action, Answer, Operation, Outcome};
-use crate::maps::SlabMap;
 
 /// The name of the check that a compare-and-swap is refused only if the value differs.
 pub(super) const CAS_REFUSALS: &str = "cas-refusals";
@@ -92,7 +93,7 @@ impl Rules for LinKv {
     /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker ignores
     /// failed operations, so it accepts a node that refuses at random.
     fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut by_key: SlabMap<u64, Vec<Judged<Access>>> = SlabMap::new();
+        let mut by_key: BTreeMap<u64, Vec<Judged<Access>>> = BTreeMap::new();
         for access in history.iter().filter_map(access).filter(|it| it.completion != Completion::Failed) {
             by_key.entry(access.action.key).or_default().push(access);
         }

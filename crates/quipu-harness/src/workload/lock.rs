@@ -16,7 +16,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Lives, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::sort;
 use crate::words::counted;
 
 /// The lock expires after this time.
@@ -80,7 +79,7 @@ impl Rules for Lock {
             (REFUSED, Proof::of(sentence, vec![index]))
         }));
         let mut kinds: Vec<_> = errors.iter().map(|(kind, _)| *kind).collect();
-        sort::ascending(&mut kinds);
+        kinds.sort_unstable();
         kinds.dedup();
         let numbered = holds.iter().filter(|hold| hold.number.is_some()).count();
         let count = |wanted: &[&str]| errors.iter().filter(|(kind, _)| wanted.contains(kind)).count();
@@ -183,7 +182,7 @@ fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
     let mut spans: Vec<_> =
         holds.iter().map(|hold| (history[hold.taken].completed, end(hold), hold.taken)).collect();
     spans.retain(|(from, until, _)| from < until);
-    sort::ascending(&mut spans);
+    spans.sort();
     let mut problems = Vec::new();
     let mut last: Option<(Time, usize)> = None;
     for (from, until, taken) in spans {
@@ -215,7 +214,7 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut by_end: Vec<_> = holds.iter().filter_map(|hold| Some((hold.taken, hold.number?))).collect();
     let numbered = by_end.clone();
-    sort::by_time(&mut by_end, |(taken, _)| history[*taken].completed);
+    by_end.sort_by_key(|(taken, _)| history[*taken].completed);
     let mut earlier = by_end.into_iter().peekable();
     let mut highest: Option<(i128, usize)> = None;
     for (taken, number) in numbered {

@@ -8,7 +8,7 @@
 //! A value is only ever replaced by another one. So a missing value must lead, from writer to writer, to one that is
 //! shown. A write without an answer that left no trace explains nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_maelstrom::{ChangeKind, ReplyShape};
 use quipu_node::{Reply, Request, Time, Value};
@@ -20,8 +20,6 @@ use crate::check::ledger::{LEFT, Ledger, View};
 use crate::check::names::{Asked, Removes};
 use crate::check::{Finding, Lives, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::{SlabMap, inserted};
-use crate::sort;
 
 const LOST: &str = "an acknowledged write is lost, although no later writer had read it";
 const BACK: &str = "a replaced value came back";
@@ -57,7 +55,7 @@ impl Rules for MvRegister {
         let problems = |values: &Vec<Value>| writes.problems(values, View::End, acknowledged.clone());
         let sorted = |op: &Operation| {
             let mut values = shown(op)?.to_vec();
-            sort::ascending(&mut values);
+            values.sort();
             Some(values)
         };
         finals::finding(history, sorted, |values| json!(values), problems, of_all)
@@ -68,10 +66,10 @@ impl Rules for MvRegister {
         let writes = Writes::new(lives, history);
         let mut acknowledged: Vec<&Operation> =
             history.iter().filter(|op| op.is_ok() && written(op).is_some()).collect();
-        sort::by_time(&mut acknowledged, |op| op.completed);
+        acknowledged.sort_by_key(|op| op.completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
         // For each node, the values that it acknowledged and that none of its reads has accounted for as replaced.
-        let mut own: SlabMap<u16, BTreeSet<u64>> = SlabMap::new();
+        let mut own: BTreeMap<u16, BTreeSet<u64>> = BTreeMap::new();
         let mut check = ReadCheck::new("own-changes");
         for (index, read) in history.iter().enumerate() {
             let Some(values) = shown(read) else { continue };
@@ -96,7 +94,7 @@ struct Writes<'a> {
     all: Vec<(usize, u64)>,
     /// The writes without an answer that may have replaced any value, each with the last time at which it may have done
     /// so.
-    wild: SlabMap<usize, Time>,
+    wild: BTreeMap<usize, Time>,
 }
 
 impl<'a> Writes<'a> {
@@ -104,7 +102,7 @@ impl<'a> Writes<'a> {
         let took_effect = history.iter().enumerate().filter(|(_, op)| lives.last_effect(op).is_some());
         let writes: Vec<(usize, u64)> =
             took_effect.filter_map(|(index, op)| Some((index, written(op)?))).collect();
-        let of_value: SlabMap<u64, usize> = writes.iter().map(|(op, value)| (*value, *op)).collect();
+        let of_value: BTreeMap<u64, usize> = writes.iter().map(|(op, value)| (*value, *op)).collect();
         // A write before the first read has no context to send.
         let based_on: Vec<Option<Vec<usize>>> = with_last_reads(history)
             .map(|(op, last_read)| {
@@ -182,7 +180,7 @@ impl<'a> Writes<'a> {
     fn account(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
         let write_of = |value: &u64| self.ledger.under(value).first().map(|made| made.op);
         // Latest first, because most missing values were replaced recently.
-        let mut open: BTreeSet<usize> = inserted(shown.iter().filter_map(write_of));
+        let mut open: BTreeSet<usize> = shown.iter().filter_map(write_of).collect();
         let mut seen = BTreeSet::new();
         // Number of writes that a wild one already covers.
         let mut covered = 0;
@@ -223,8 +221,8 @@ fn shown(op: &Operation) -> Option<&[Value]> {
 }
 
 /// The end of the first read that showed each value. The write had taken effect by then.
-fn first_shown(history: &[Operation]) -> SlabMap<u64, Time> {
-    let mut first: SlabMap<u64, Time> = SlabMap::new();
+fn first_shown(history: &[Operation]) -> BTreeMap<u64, Time> {
+    let mut first: BTreeMap<u64, Time> = BTreeMap::new();
     for read in history {
         for value in shown(read).unwrap_or_default().iter().filter_map(element_of) {
             let first = first.entry(value).or_insert(read.completed);

@@ -7,6 +7,7 @@
 //! that appears only then was late, not lost.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Answer, Reply, Request, Value};
@@ -16,7 +17,6 @@ use super::{Generator, LastRead, Rules, element_of, with_last_reads};
 use crate::check::reads::{ANSWERS_MIN, SERVED_SHARE};
 use crate::check::{Finding, Lives, Proof, Validity};
 use crate::history::{Action, Delivery, Operation, Outcome};
-use crate::maps::SlabMap;
 use crate::words::counted;
 
 const NOWHERE: &str = "a job is done that was never accepted";
@@ -187,7 +187,7 @@ struct Found {
 impl Found {
     fn new(history: &[Operation]) -> Self {
         let mut found = Self::default();
-        let mut done: SlabMap<u64, Vec<usize>> = SlabMap::new();
+        let mut done: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (index, (op, client)) in with_last_reads(history).enumerate() {
             let Outcome::Ok(reply) = &op.outcome else { continue };
             for job in jobs(reply) {

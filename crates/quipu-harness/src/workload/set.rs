@@ -18,8 +18,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, element_of, other_type};
 use crate::check::{Finding, Lives, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::{SlabMap, inserted};
-use crate::sort;
 use crate::words::counted;
 
 const LOST: &str = "elements lost";
@@ -110,7 +108,7 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
     let short: Vec<_> = finals.iter().filter(|found| !found.missing.is_empty()).collect();
     let strange_values = || finals.iter().flat_map(|found| found.strange.iter().copied());
     let mut strange: Vec<String> = strange_values().map(to_json).collect();
-    sort::ascending(&mut strange);
+    strange.sort();
     strange.dedup();
     let told = [
         (LOST, sentence(&lost, "lost").map(|text| text + &by_node(&short))),
@@ -187,7 +185,7 @@ fn maelstrom(elements: &[(u64, Element)]) -> Validity {
 
 /// The number of elements that each final read lacks.
 fn by_node(short: &[&FinalRead<'_>]) -> String {
-    let mut most: SlabMap<u16, usize> = SlabMap::new();
+    let mut most: BTreeMap<u16, usize> = BTreeMap::new();
     for found in short {
         let missing = most.entry(found.read.node).or_default();
         *missing = found.missing.len().max(*missing);
@@ -206,7 +204,7 @@ fn judged(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
     // In order of invocation, because the last read decides.
     let mut reads: Vec<_> =
         history.iter().filter_map(|op| op.elements().map(|values| (op, values))).collect();
-    sort::by_time(&mut reads, |(op, _)| op.invoked);
+    reads.sort_by_key(|(op, _)| op.invoked);
     for (read, values) in reads {
         let shown = reads::ids(values);
         let mut missing = Vec::new();
@@ -254,7 +252,7 @@ fn attempts(history: &[Operation]) -> BTreeMap<u64, Element> {
         };
         Some((op.element()?, element))
     };
-    inserted(history.iter().filter_map(attempt))
+    history.iter().filter_map(attempt).collect()
 }
 
 impl FinalRead<'_> {

@@ -11,6 +11,8 @@ mod places;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Time};
 use serde_json::json;
@@ -18,8 +20,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Lives, ReadCheck, finals};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::SlabMap;
-use crate::sort;
 use letters::{Letter, Letters};
 
 pub(super) struct Text;
@@ -77,10 +77,10 @@ impl Rules for Text {
         let letters = Letters::new(lives, history);
         let mut acknowledged: Vec<usize> =
             (0..letters.all.len()).filter(|id| history[letters.all[*id].op].is_ok()).collect();
-        sort::by_time(&mut acknowledged, |id| history[letters.all[*id].op].completed);
+        acknowledged.sort_by_key(|id| history[letters.all[*id].op].completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
         // For each node, the characters that it acknowledged and that no client has asked to delete yet.
-        let mut own: SlabMap<u16, Vec<usize>> = SlabMap::new();
+        let mut own: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
         let mut check = ReadCheck::new("own-changes");
         for (index, read) in history.iter().enumerate() {
             let Some(text) = shown(read) else { continue };

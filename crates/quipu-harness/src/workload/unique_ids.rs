@@ -1,5 +1,7 @@
 //! `unique-ids`: nodes generate unique identifiers.
 
+use std::collections::BTreeMap;
+
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 use serde_json::json;
@@ -7,7 +9,6 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Lives, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::SlabMap;
 use crate::words::counted;
 
 pub(super) struct UniqueIds;
@@ -22,7 +23,7 @@ impl Rules for UniqueIds {
     }
 
     fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
-        let mut times: SlabMap<_, u64> = SlabMap::new();
+        let mut times: BTreeMap<_, u64> = BTreeMap::new();
         for op in history {
             if let Outcome::Ok(Reply::Id(id)) = &op.outcome {
                 *times.entry(id).or_default() += 1;

@@ -1,5 +1,6 @@
 //! The world of built-in nodes: the simulator, in virtual time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,6 @@ use quipu_sim::{
 
 use super::{Arrival, MakeNode, World, label};
 use crate::history::{Bodies, LatencyDistribution, Mistake, MistakeKind, Options, SeqKv};
-use crate::maps::SlabMap;
 
 /// The world of built-in nodes: [`Sim`], in virtual time.
 pub struct VirtualWorld {
@@ -121,7 +121,7 @@ impl World for VirtualWorld {
 
     /// Reports late replies, the only mistake that a built-in node can make. The simulator does not deliver them.
     fn finish(&mut self) -> Vec<Mistake> {
-        let mut mistakes: SlabMap<u16, Mistake> = SlabMap::new();
+        let mut mistakes: BTreeMap<u16, Mistake> = BTreeMap::new();
         for late in self.sim.late_replies() {
             let node = format!("n{}", late.node);
             let kind = MistakeKind::LateReply;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quipu_crdt::{Added, Lattice, NodeName, ReplicaId, WindowedCounter};
-use quipu_harness::sort;
 use quipu_node::Rng;
 
 use crate::figures::{Rate, Table, percent};
@@ -176,7 +175,7 @@ fn views(seed: u64) -> Vec<View> {
             views.push(View { node, number, happened, arrives: arrives + 1 + rng.below(5) });
         }
     }
-    sort::by_key(&mut views, |view| (view.arrives, view.number));
+    views.sort_by_key(|view| (view.arrives, view.number));
     views
 }
 

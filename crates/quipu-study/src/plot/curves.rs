@@ -1,8 +1,6 @@
 //! Keeps the curves of a chart from hiding each other. Curves that coincide become one curve with all their names.
 //! Curves that only partly overlap are moved apart by a few pixels.
 
-use quipu_harness::sort;
-
 /// The smallest vertical distance between two curves, in pixels.
 const GAP: f64 = 4.0;
 /// Curves that are nowhere further apart than this many pixels are drawn as one.
@@ -36,7 +34,7 @@ pub(super) fn merged(curves: Vec<Curve>) -> Vec<Curve> {
             None => distinct.push(curve),
         }
     }
-    sort::by(&mut distinct, |one, other| one.mean_height().total_cmp(&other.mean_height()));
+    distinct.sort_by(|one, other| one.mean_height().total_cmp(&other.mean_height()));
     distinct
 }
 

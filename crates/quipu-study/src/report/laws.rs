@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use quipu_harness::sort;
-
 use crate::mechanism::Mechanism;
 use crate::sweep::{Check, Section, TOLERANCE};
 use crate::table::{Cell, Table, one};
@@ -43,7 +41,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
     );
     let mut within = 0;
     for ((mechanism, section), mut errors) in by_kind {
-        sort::by(&mut errors, f64::total_cmp);
+        errors.sort_by(f64::total_cmp);
         let good = errors.partition_point(|error| *error <= TOLERANCE);
         within += good;
         summary.row(vec![

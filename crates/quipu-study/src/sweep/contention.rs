@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quipu_harness::sort;
 use quipu_harness::zipf::Zipf;
 
 use super::{Sample, Section, Sweeps, colour};
@@ -47,7 +46,7 @@ fn attempts(sample: &Sample) -> f64 {
 
 fn cells(mechanism: Mechanism, zipf: f64, clients: u32, sample: &Sample) -> Vec<Cell> {
     let mut waits = sample.history.tally.waits.clone();
-    sort::durations(&mut waits);
+    waits.sort_unstable();
     let wait = quantile_ms(&waits, 0.99);
     vec![
         mechanism.name().into(),

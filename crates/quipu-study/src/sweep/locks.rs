@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use quipu_harness::history::TimedFault;
-use quipu_harness::sort;
 use quipu_sim::Fault;
 
 use super::{Section, Sweeps};
@@ -53,7 +52,7 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
                 let sample = sweeps.look(mechanism, &setup, &load, false);
                 let tally = &sample.history.tally;
                 let mut waits = tally.waits.clone();
-                sort::durations(&mut waits);
+                waits.sort_unstable();
                 lost[number] += sample.history.counted.lost;
                 table.row(vec![
                     mechanism.name().into(),

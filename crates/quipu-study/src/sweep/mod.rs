@@ -16,8 +16,6 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use quipu_harness::sort;
-
 use crate::law::{Prediction, error_percent, predict};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
@@ -141,7 +139,7 @@ pub fn run_all(
     };
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
     let mut finished = finished.into_inner().unwrap_or_else(PoisonError::into_inner);
-    sort::by_key(&mut finished, |(number, _)| *number);
+    finished.sort_by_key(|(number, _)| *number);
     let interrupted = finished.len() < ALL.len();
     let (sections, checks): (_, Vec<_>) = finished.into_iter().map(|(_, done)| done).unzip();
     let runs = progress.into_inner().unwrap_or_else(PoisonError::into_inner).0;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_harness::sort;
 use quipu_node::NodeId;
 
 use super::{Sample, Section, Sweeps, colour};
@@ -148,7 +147,7 @@ fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
             spans.extend(arrivals.into_iter().max());
         }
     }
-    sort::durations(&mut spans);
+    spans.sort_unstable();
     spans
 }
 

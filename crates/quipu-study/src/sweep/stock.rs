@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use quipu_harness::history::TimedFault;
-use quipu_harness::sort;
 use quipu_sim::{Fault, Partition};
 
 use super::{Section, Sweeps};
@@ -65,7 +64,7 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
                 let sold = sample.history.operations.iter().filter(|op| op.is_ok());
                 let mut sales: Vec<f64> =
                     sold.map(|op| op.completed.since(sample.history.began).as_secs_f64()).collect();
-                sort::by(&mut sales, f64::total_cmp);
+                sales.sort_by(f64::total_cmp);
                 if partition && mechanism == Mechanism::CrdtDelta {
                     oversold = oversold.max(verdict.oversold);
                 }

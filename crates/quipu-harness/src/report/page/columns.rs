@@ -1,9 +1,8 @@
 //! The order of the participants in a message diagram: clients outside, next to their node; services in the middle.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::data::PageData;
-use crate::maps::SlabMap;
 
 /// The kind of a participant. The number orders participants of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,13 +67,13 @@ pub(super) fn columns(data: &PageData) -> Vec<Column> {
 
 type Named = BTreeSet<(Role, String)>;
 
-type Participants = (Vec<(Role, String)>, BTreeSet<String>, SlabMap<String, Named>);
+type Participants = (Vec<(Role, String)>, BTreeSet<String>, BTreeMap<String, Named>);
 
 /// The nodes in order, the services in order, and the clients of each node.
 fn participants(data: &PageData) -> Participants {
     let mut nodes = Named::new();
     let mut services = BTreeSet::new();
-    let mut node_of: SlabMap<String, String> = SlabMap::new();
+    let mut node_of: BTreeMap<String, String> = BTreeMap::new();
     let pairs =
         data.messages.iter().flat_map(|message| [(&message.from, &message.to), (&message.to, &message.from)]);
     let places = data.events.iter().map(|event| (&event.place, &event.place));
@@ -85,7 +84,7 @@ fn participants(data: &PageData) -> Participants {
             Role::Client(_) => _ = node_of.entry(name.clone()).or_insert_with(|| other.clone()),
         }
     }
-    let mut clients: SlabMap<String, Named> = SlabMap::new();
+    let mut clients: BTreeMap<String, Named> = BTreeMap::new();
     for (client, node) in node_of {
         clients.entry(node).or_default().insert((role_of(&client), client));
     }

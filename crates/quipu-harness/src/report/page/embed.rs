@@ -9,7 +9,6 @@ use super::data::{PageData, PageEventKind, PageMessage, PageOperation, PageOutco
 use super::diagram::is_drawn;
 use super::plots::{Cell, RateBin, cells, rate_bins};
 use super::text::shorten;
-use crate::maps::{SlabMap, inserted};
 
 pub(super) const OPERATIONS_MAX: usize = 2000;
 pub(super) const WRONG_OPERATIONS_MAX: usize = 200;
@@ -156,13 +155,13 @@ impl Clock {
 }
 
 /// The lane number and the name for each node and worker.
-type Lanes = SlabMap<(Role, u32), (usize, String)>;
+type Lanes = BTreeMap<(Role, u32), (usize, String)>;
 
 /// The lanes of the workers shown, and the total number of workers.
 ///
 /// Lanes are in the order of the map: by node, then by worker.
 fn lanes(data: &PageData) -> (Lanes, usize) {
-    let workers: SlabMap<(Role, u32), &str> =
+    let workers: BTreeMap<(Role, u32), &str> =
         data.operations.iter().map(|op| ((role_of(&op.node), op.worker), op.node.as_str())).collect();
     let total = workers.len();
     let named = workers.into_iter().take(LANES_MAX).enumerate();
@@ -195,7 +194,7 @@ fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperatio
 fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) {
     let load = data.messages.partition_point(|message| message.sent < data.began);
     let loaded = &data.messages[load..];
-    let mut ids: BTreeSet<usize> = inserted(0..loaded.len().min(MESSAGES_MAX));
+    let mut ids: BTreeSet<usize> = (0..loaded.len().min(MESSAGES_MAX)).collect();
     let end = |index: usize| loaded.get(index).map_or(0.0, |message| clock.millis(message.sent));
     let first =
         |title: &str, from: usize, to: usize| Excerpt { title: title.into(), from: end(from), to: end(to) };
@@ -228,10 +227,10 @@ fn placed(data: &PageData, chosen: &[&PageMessage], clock: Clock) -> (Vec<String
         return (Vec::new(), Vec::new());
     }
     let seen: BTreeSet<&str> =
-        inserted(chosen.iter().flat_map(|message| [message.from.as_str(), message.to.as_str()]));
+        chosen.iter().flat_map(|message| [message.from.as_str(), message.to.as_str()]).collect();
     let all = columns(data).into_iter().map(|column| column.name);
     let places: Vec<String> = all.filter(|name| seen.contains(name.as_str())).take(PLACES_MAX).collect();
-    let index: SlabMap<&str, usize> =
+    let index: BTreeMap<&str, usize> =
         places.iter().enumerate().map(|(index, name)| (name.as_str(), index)).collect();
     let messages = chosen.iter().filter_map(|message| {
         Some(ShownMessage {

@@ -1,5 +1,7 @@
 //! Converts a run into the content of its page.
 
+use std::collections::BTreeMap;
+
 use quipu_node::Service;
 use quipu_sim::{Endpoint, LossCause, TraceEvent, TraceKind};
 use serde_json::Value as Json;
@@ -12,7 +14,6 @@ use super::{proof, why};
 use crate::cause::story::Sentence;
 use crate::check::{Checked, Finding, Validity};
 use crate::history::{Action, Operation, Options, Outcome, Run, fault_window};
-use crate::maps::SlabMap;
 
 /// The labels of a run on its page, and the paths of its files.
 #[derive(Clone, Copy, Debug)]
@@ -153,7 +154,7 @@ fn figures(run: &Run) -> Vec<Figure> {
 fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
     let examples = checked.reads.iter().flat_map(|check| &check.examples);
     let blamed = checked.workload().blamed.iter().map(|operation| (*operation, "part of a contradiction"));
-    let wrong: SlabMap<usize, &str> =
+    let wrong: BTreeMap<usize, &str> =
         examples.map(|example| (example.operation, example.text.as_str())).chain(blamed).collect();
     let finals = finals(run, checked);
     let bad_final = |op: &Operation| {
@@ -202,7 +203,7 @@ pub(crate) fn from_trace<'a>(
     trace: impl IntoIterator<Item = &'a TraceEvent>,
     story: &[Sentence],
 ) -> (Vec<PageMessage>, Vec<PageEvent>) {
-    let mut messages: SlabMap<u64, PageMessage> = SlabMap::new();
+    let mut messages: BTreeMap<u64, PageMessage> = BTreeMap::new();
     let mut events = Vec::new();
     let mut shown_old_state = false;
     for event in trace {

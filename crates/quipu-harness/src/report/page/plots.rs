@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::data::{PageData, PageOperation, PageOutcome};
-use crate::maps::{SlabMap, inserted};
 use crate::statistics::quantile;
 
 const COLUMNS: u64 = 240;
@@ -43,7 +42,7 @@ type Sums = (u64, f64, f64);
 /// The marks of the latency plot for each function.
 pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
     let width = span(data).div_ceil(COLUMNS).max(1);
-    let mut sums: SlabMap<&str, BTreeMap<Place, Sums>> = SlabMap::new();
+    let mut sums: BTreeMap<&str, BTreeMap<Place, Sums>> = BTreeMap::new();
     for op in &data.operations {
         if !sums.contains_key(&op.function.as_str()) && sums.len() == FUNCTIONS_MAX {
             continue;
@@ -62,7 +61,7 @@ pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
     let named = |(function, cells): (&str, BTreeMap<Place, Sums>)| {
         (function.to_owned(), cells.into_iter().map(mark).collect())
     };
-    inserted(sums.into_iter().map(named))
+    sums.into_iter().map(named).collect()
 }
 
 /// The completed operations in bins of equal width, and that width in milliseconds.
@@ -119,8 +118,8 @@ impl FunctionRow {
 }
 
 /// Counts and latencies by function. The empty name stands for all functions together.
-pub(super) fn function_rows(data: &PageData) -> SlabMap<String, FunctionRow> {
-    let mut rows: SlabMap<String, FunctionRow> = SlabMap::new();
+pub(super) fn function_rows(data: &PageData) -> BTreeMap<String, FunctionRow> {
+    let mut rows: BTreeMap<String, FunctionRow> = BTreeMap::new();
     for op in &data.operations {
         for name in ["", &op.function] {
             let row = rows.entry(name.to_owned()).or_default();
@@ -134,7 +133,9 @@ pub(super) fn function_rows(data: &PageData) -> SlabMap<String, FunctionRow> {
             }
         }
     }
-    rows.update_all(|row| row.latencies.sort_unstable());
+    for row in rows.values_mut() {
+        row.latencies.sort_unstable();
+    }
     rows
 }
 

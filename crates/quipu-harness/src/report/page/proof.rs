@@ -11,7 +11,6 @@ use super::sections::items;
 use super::text::escape;
 use crate::check::{Checked, Proof, words};
 use crate::history::{Operation, Outcome};
-use crate::sort;
 
 /// The number of contradictions on the page.
 const PROOFS_MAX: usize = 5;
@@ -91,7 +90,7 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
     let is_open = |op: &Operation| matches!(op.outcome, Outcome::Info(_));
     let mut times: Vec<_> =
         told.iter().flat_map(|index| [history[*index].invoked, history[*index].completed]).collect();
-    sort::ascending(&mut times);
+    times.sort();
     times.dedup();
     let name = |index: &usize| format!("{} n{}", words(&history[*index]), history[*index].node);
     let longest = told.iter().map(|index| name(index).chars().count()).max().unwrap_or(0);

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use super::data::{PageData, PageMessage};
-use crate::sort;
 
 /// A time, and the rank among the events at that time.
 pub(super) type Moment = (u64, u32);
@@ -73,7 +72,7 @@ impl Rows {
         moments.extend(ends.filter(|at| shown.contains(at)).map(|at| (at, 0)));
         // An operation without an answer ends when its client gives up. That moment gets its own row.
         moments.extend(data.operations.iter().map(|op| (op.completed, 0)).filter(|m| m.0 >= *shown.start()));
-        sort::ascending(&mut moments);
+        moments.sort_unstable();
         moments.dedup();
         let typical = typical_gap(&moments);
         let mut rows = Self { places: Vec::new(), breaks: Vec::new(), bottom: top };

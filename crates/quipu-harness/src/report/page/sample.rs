@@ -6,7 +6,6 @@ use super::data::{
     Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage, PageMistake,
     PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
-use crate::sort;
 
 const MILLI: u64 = 1_000_000;
 const SECOND: u64 = 1000 * MILLI;
@@ -172,7 +171,7 @@ fn talk(
         send("seq-kv", node, from + 4 * step, "cas_ok".into(), false);
         send(node, &client, from + 5 * step, format!("{words} ok"), false);
     }
-    sort::by_number(&mut data.messages, |message| message.sent);
+    data.messages.sort_by_key(|message| message.sent);
 }
 
 fn final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {

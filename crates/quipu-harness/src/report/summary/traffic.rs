@@ -9,7 +9,6 @@ use std::time::Duration;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use crate::history::Run;
-use crate::maps::inserted;
 use crate::words::printable;
 
 /// The examined time span. It ends with the quiet time, or with the run if there is none.
@@ -30,7 +29,7 @@ pub(super) fn line(run: &Run) -> Option<String> {
     let requests = recent().filter(|event| event.from.is_client()).count();
     let sent: Vec<_> =
         recent().filter(|it| matches!(it.from, Endpoint::Node(_)) && !it.to.is_client()).collect();
-    let links: BTreeSet<_> = inserted(sent.iter().map(|event| (event.from, event.to)));
+    let links: BTreeSet<_> = sent.iter().map(|event| (event.from, event.to)).collect();
     let threshold =
         MESSAGES_MIN.max(MESSAGES_PER_LINK_MIN * links.len()).max(MESSAGES_PER_REQUEST_MIN * requests);
     let last = sent.last().filter(|_| sent.len() >= threshold)?;

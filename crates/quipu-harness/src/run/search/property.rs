@@ -5,7 +5,6 @@ use quipu_node::Reply;
 use super::OPERATIONS_MAX;
 use super::actors::{Local, Operation};
 use super::program::Program;
-use crate::sort;
 
 /// A correctness property of a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +106,7 @@ fn incomplete(program: &Program, made: &[Made], number: usize) -> Option<String>
     if may.iter().any(|part| must + part == sum) {
         return None;
     }
-    sort::ascending(&mut may);
+    may.sort_unstable();
     let acceptable: Vec<String> = may.iter().map(|part| (must + part).to_string()).collect();
     let (node, ..) = program.operations().nth(number)?;
     let all = if may.len() == 1 { ", begun after every add was acknowledged," } else { "" };

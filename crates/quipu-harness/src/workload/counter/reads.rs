@@ -1,13 +1,13 @@
 //! Checks of every read of a counter, not only of the final ones.
 
+use std::collections::BTreeMap;
+
 use quipu_node::Time;
 
 use super::Adds;
 use crate::check::ReadCheck;
 use crate::check::reads::{REFUSALS, agreement};
 use crate::history::Operation;
-use crate::maps::SlabMap;
-use crate::sort;
 
 /// Adds in order of time, as running sums of positive and of negative deltas.
 #[derive(Clone, Debug, Default)]
@@ -18,7 +18,7 @@ struct RunningSums {
 
 impl RunningSums {
     fn of(mut entries: Vec<(Time, i64)>) -> Self {
-        sort::ascending(&mut entries);
+        entries.sort();
         let mut running = Self::default();
         let mut sum = (0, 0);
         for (at, delta) in entries {
@@ -107,10 +107,10 @@ fn counter_reads(history: &[Operation]) -> impl Iterator<Item = (usize, &Operati
 pub(super) fn monotonic(history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("monotonic");
     let mut reads: Vec<_> = counter_reads(history).collect();
-    sort::by_time(&mut reads, |(_, op, _)| op.invoked);
+    reads.sort_by_key(|(_, op, _)| op.invoked);
     let mut ended: Vec<_> = reads.clone();
-    sort::by_time(&mut ended, |(_, op, _)| op.completed);
-    let mut highest: SlabMap<u16, i128> = SlabMap::new();
+    ended.sort_by_key(|(_, op, _)| op.completed);
+    let mut highest: BTreeMap<u16, i128> = BTreeMap::new();
     let mut next_ended = ended.iter().peekable();
     for (index, read, value) in &reads {
         while let Some((_, earlier, seen)) = next_ended.next_if(|(_, op, _)| op.completed < read.invoked) {

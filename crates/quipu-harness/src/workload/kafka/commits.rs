@@ -3,6 +3,7 @@
 //! The protocol does not say how commits combine. A node may keep the highest offset or the latest one, and may
 //! replicate asynchronously. So a listed offset is wrong only if it is below every commit that could still be in effect.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_node::Time;
@@ -11,7 +12,6 @@ use super::offsets::{self, Offset};
 use crate::check::reads::REPLICATION_LAG;
 use crate::check::{Lives, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::SlabMap;
 use crate::workload::with_last_reads;
 
 /// The name of the check that a node lists the commits that it has acknowledged.
@@ -27,8 +27,8 @@ pub(super) struct Commit<'a> {
 }
 
 /// The commits of each log, in order of invocation.
-pub(super) fn by_log(history: &[Operation]) -> SlabMap<u64, Vec<Commit<'_>>> {
-    let mut commits: SlabMap<u64, Vec<Commit<'_>>> = SlabMap::new();
+pub(super) fn by_log(history: &[Operation]) -> BTreeMap<u64, Vec<Commit<'_>>> {
+    let mut commits: BTreeMap<u64, Vec<Commit<'_>>> = BTreeMap::new();
     for (op, client) in with_last_reads(history) {
         if op.action == Action::CommitOffsets && !matches!(op.outcome, Outcome::Fail(_)) {
             for (key, offset) in client.consumer.uncommitted {

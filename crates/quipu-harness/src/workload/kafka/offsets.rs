@@ -8,9 +8,6 @@ use std::sync::Arc;
 
 use quipu_node::{LogOffsets, LogReply, LogRequest, Reply, Request, Value};
 
-use crate::maps::inserted;
-use crate::sort;
-
 /// An offset.
 pub(super) type Offset = i128;
 
@@ -27,8 +24,8 @@ pub(super) fn number(name: &str) -> u64 {
 /// A request with offsets: [`LogRequest::Poll`] or [`LogRequest::CommitOffsets`].
 pub(super) fn request(make: fn(LogOffsets) -> LogRequest, offsets: &BTreeMap<u64, Offset>) -> Request {
     let small = |(key, offset): (&u64, &Offset)| Some((name(*key), u64::try_from(*offset).ok()?));
-    if let Some(offsets) = offsets.iter().map(small).collect::<Option<Vec<_>>>() {
-        return Request::Log(make(inserted(offsets)));
+    if let Some(offsets) = offsets.iter().map(small).collect() {
+        return Request::Log(make(offsets));
     }
     let offsets = offsets.iter().map(|(key, offset)| (name(*key), Value::Int(*offset)));
     let fields = Value::map([("offsets", Value::map(offsets))]);
@@ -74,11 +71,11 @@ fn pair(pair: &Value) -> Option<(Offset, &Value)> {
 pub(super) fn committed(reply: &Reply) -> BTreeMap<u64, Offset> {
     match reply {
         Reply::Log(LogReply::CommittedOffsets(offsets)) => {
-            inserted(offsets.iter().map(|(key, offset)| (number(key), (*offset).into())))
+            offsets.iter().map(|(key, offset)| (number(key), (*offset).into())).collect()
         }
         Reply::Custom { fields, .. } => {
             let Some(Value::Map(offsets)) = fields.get("offsets") else { return BTreeMap::new() };
-            inserted(offsets.iter().filter_map(|(key, offset)| Some((number(key), offset.as_int()?))))
+            offsets.iter().filter_map(|(key, offset)| Some((number(key), offset.as_int()?))).collect()
         }
         _ => BTreeMap::new(),
     }
@@ -96,7 +93,7 @@ impl Numbers {
         }
         // Clients that poll from the beginning begin at 0.
         known.push(0);
-        sort::ascending(&mut known);
+        known.sort_unstable();
         known.dedup();
         Self(Some(known))
     }

@@ -3,7 +3,7 @@
 //! Reads show hundreds of elements each, so the elements are numbered once. A read is then a list of flags, one for each
 //! element.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_maelstrom::to_json;
 use quipu_node::{Time, Value};
@@ -11,8 +11,6 @@ use quipu_node::{Time, Value};
 use crate::check::ReadCheck;
 use crate::check::reads::{REFUSALS, agreement};
 use crate::history::Operation;
-use crate::maps::SlabMap;
-use crate::sort;
 use crate::workload::element_of;
 
 /// A time that is never reached.
@@ -27,7 +25,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
     let reads = Read::all(history);
     let elements = Elements::new(history, &reads);
     // The end of the first read that showed each element, by node.
-    let mut seen: SlabMap<u16, Vec<Time>> = SlabMap::new();
+    let mut seen: BTreeMap<u16, Vec<Time>> = BTreeMap::new();
     // The elements in doubt that each final read shows. Reads that lack others are wrong anyway.
     let mut finals = Vec::new();
     for read in &reads {
@@ -87,7 +85,7 @@ impl<'a> Read<'a> {
             Some(Self { index, op, shown, ids: ids(shown) })
         };
         let mut reads: Vec<_> = history.iter().enumerate().filter_map(read).collect();
-        sort::by_time(&mut reads, |read| read.op.invoked);
+        reads.sort_by_key(|read| read.op.invoked);
         reads
     }
 }
@@ -109,15 +107,15 @@ struct Elements {
     /// True if no add of the element was acknowledged.
     in_doubt: Vec<bool>,
     /// The places of refused elements, with the node that refused each.
-    refused: SlabMap<usize, u16>,
+    refused: BTreeMap<usize, u16>,
     /// For each node, the places of the elements that it acknowledged, in order of time.
-    acknowledged: SlabMap<u16, Vec<(Time, usize)>>,
+    acknowledged: BTreeMap<u16, Vec<(Time, usize)>>,
 }
 
 impl Elements {
     fn new(history: &[Operation], reads: &[Read<'_>]) -> Self {
         let mut adds: Vec<_> = history.iter().filter_map(|op| op.element().map(|id| (op, id))).collect();
-        sort::by_time(&mut adds, |(op, _)| op.completed);
+        adds.sort_by_key(|(op, _)| op.completed);
         let added: BTreeSet<u64> = adds.iter().map(|(_, id)| *id).collect();
         let mut ids: Vec<u64> = added.into_iter().collect();
         let strangers = reads.iter().flat_map(|read| {
@@ -129,8 +127,8 @@ impl Elements {
         let mut elements = Self {
             invoked: vec![NEVER; ids.len()],
             in_doubt: vec![true; ids.len()],
-            refused: SlabMap::new(),
-            acknowledged: SlabMap::new(),
+            refused: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
             ids,
         };
         for (op, id) in adds {
@@ -163,7 +161,7 @@ impl Elements {
             return None;
         }
         let mut sorted: Vec<&Value> = read.shown.iter().collect();
-        sort::ascending(&mut sorted);
+        sorted.sort();
         if let Some([twice, _]) = sorted.array_windows().find(|[one, next]| one == next) {
             return Some(format!("n{} shows {} twice", read.op.node, to_json(twice)));
         }

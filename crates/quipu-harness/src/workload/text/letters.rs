@@ -1,11 +1,12 @@
 //! The characters of a history, with the operations that inserted and deleted each, or may have.
 
+use std::cmp::Reverse;
+
 use quipu_node::{Reply, Time};
 
 use crate::check::Lives;
 use crate::check::finals::Problem;
 use crate::history::{Action, Operation, Outcome};
-use crate::sort;
 use crate::workload::with_last_reads;
 
 const LOST: &str = "an acknowledged character is lost";
@@ -62,7 +63,7 @@ impl<'a> Letters<'a> {
                 _ => {}
             }
         }
-        sort::latest_first(&mut letters.doubts, |doubt| doubt.last);
+        letters.doubts.sort_by_key(|doubt| Reverse(doubt.last));
         for (index, op) in history.iter().enumerate() {
             if let Outcome::Ok(Reply::Deleted(text)) = &op.outcome {
                 for id in text.chars().filter_map(|char| letters.find(char)).collect::<Vec<_>>() {
@@ -149,7 +150,7 @@ impl<'a> Letters<'a> {
     /// The number of missing characters that no deletion without an answer explains. Each of these deletes at most as
     /// many characters as requested, and none that was inserted after it.
     fn unexplained(&self, mut missing: Vec<&Letter>, by: Time) -> usize {
-        sort::latest_first(&mut missing, |letter| self.inserted(letter));
+        missing.sort_by_key(|letter| Reverse(self.inserted(letter)));
         let mut doubts = self.doubts.iter().filter(|doubt| doubt.invoked <= by).peekable();
         let (mut room, mut most) = (0_usize, 0);
         for (count, letter) in missing.into_iter().enumerate() {

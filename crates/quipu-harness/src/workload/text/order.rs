@@ -3,11 +3,12 @@
 //! There must be one order of all characters ever inserted, including deleted ones, that fits every read, insertion and
 //! deletion. It exists if and only if the relation "stands before", as shown by reads and replies, has no cycle.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quipu_node::Reply;
 
 use crate::check::finals::Problem;
 use crate::history::{Action, Operation, Outcome};
-use crate::maps::SlabMap;
 
 const ORDER: &str = "two characters appear in different orders";
 
@@ -45,7 +46,7 @@ pub(super) fn problem(history: &[Operation]) -> Option<Problem> {
 
 /// Finds a pair whose second character leads back to the first. `pairs` must be sorted.
 fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
-    let mut before: SlabMap<char, usize> = SlabMap::new();
+    let mut before: BTreeMap<char, usize> = BTreeMap::new();
     for (one, other) in pairs {
         before.entry(*one).or_default();
         *before.entry(*other).or_default() += 1;
@@ -69,12 +70,12 @@ fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
     }
     // Every remaining character has a predecessor, so going back reaches a cycle.
     let left = pairs.iter().filter(|(one, other)| before.contains_key(one) && before.contains_key(other));
-    let previous: SlabMap<char, char> = left.map(|(one, other)| (*other, *one)).collect();
-    let mut seen = SlabMap::new();
+    let previous: BTreeMap<char, char> = left.map(|(one, other)| (*other, *one)).collect();
+    let mut seen = BTreeSet::new();
     let mut here = *before.keys().next()?;
     loop {
         let earlier = *previous.get(&here)?;
-        if seen.insert(here, ()).is_some() {
+        if !seen.insert(here) {
             return Some((earlier, here));
         }
         here = earlier;

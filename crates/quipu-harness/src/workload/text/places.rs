@@ -5,6 +5,8 @@
 //! these characters may stand before the edited place than its position says, and the text must have been long enough
 //! for the position.
 
+use std::collections::BTreeMap;
+
 use quipu_node::{Reply, Time};
 
 use super::letters::Letters;
@@ -12,7 +14,6 @@ use super::shown;
 use crate::check::Lives;
 use crate::check::finals::Problem;
 use crate::history::{Action, HistoryEvent, Operation, Outcome, events};
-use crate::maps::SlabMap;
 use crate::words::counted;
 use crate::workload::with_last_reads;
 
@@ -53,7 +54,7 @@ pub(super) fn beyond_end(lives: &Lives, letters: &Letters<'_>) -> Vec<bool> {
 pub(super) fn problems(lives: &Lives, letters: &Letters<'_>) -> Vec<Problem> {
     let asked = asked(letters.history);
     let reads = lives.last_reads(letters.history);
-    let mut nodes: SlabMap<u16, Node<'_>> = SlabMap::new();
+    let mut nodes: BTreeMap<u16, Node<'_>> = BTreeMap::new();
     for event in events(letters.history) {
         let number = letters.history[event.operation].node;
         let node = nodes.entry(number).or_insert_with(|| Node::new(letters, &asked, &reads));
@@ -80,7 +81,7 @@ struct Node<'a> {
     gone: Vec<Option<Time>>,
     gone_count: usize,
     /// For each edit in progress, the number of characters known to be deleted when it began.
-    begun: SlabMap<usize, usize>,
+    begun: BTreeMap<usize, usize>,
     /// The edits since the last read, each with the greatest possible length of the text.
     edits: Vec<(usize, usize)>,
     problems: Vec<Problem>,
@@ -96,7 +97,7 @@ impl<'a> Node<'a> {
             here: vec![None; letters.all.len()],
             gone: vec![None; letters.all.len()],
             gone_count: 0,
-            begun: SlabMap::new(),
+            begun: BTreeMap::new(),
             edits: Vec::new(),
             problems: Vec::new(),
         }

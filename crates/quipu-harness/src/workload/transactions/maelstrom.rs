@@ -4,7 +4,7 @@
 //! wrote into a register. If no transaction depends on another, it has nothing to check and says so. Maelstrom calls that
 //! unknown for lists, but invalid for registers. We call such a history valid, because any order explains it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_histories::transaction::{Anomaly, ConsistencyModel, Order, Report};
 use quipu_node::{MicroKind, Value};
@@ -12,7 +12,6 @@ use quipu_node::{MicroKind, Value};
 use super::results;
 use crate::check::Validity;
 use crate::history::Operation;
-use crate::maps::SlabMap;
 
 /// The models for which Elle forbids nothing.
 const UNJUDGED: [&str; 3] = ["1SR", "session-serializable", "view-serializable"];
@@ -48,7 +47,7 @@ pub(super) fn verdict(
 
 /// True if one transaction of a group ended before another one began.
 fn has_order(history: &[Operation], group: impl Fn(&Operation) -> u32) -> bool {
-    let mut ended = SlabMap::new();
+    let mut ended = BTreeMap::new();
     for op in history.iter().filter(|op| op.is_ok()) {
         let first = ended.entry(group(op)).or_insert(op.completed);
         *first = op.completed.min(*first);
@@ -66,7 +65,7 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
         writers: BTreeSet<usize>,
         is_shown: bool,
     }
-    let mut keys: SlabMap<&Value, Key> = SlabMap::new();
+    let mut keys: BTreeMap<&Value, Key> = BTreeMap::new();
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok() || op.is_unknown()) {
         for one in results(op).unwrap_or_default() {
             let key = keys.entry(&one.key).or_default();

@@ -3,13 +3,14 @@
 //! Weak consistency models hold trivially for nodes that never exchange a message. This check demands replication, but
 //! not convergence: nodes that apply writes in order of arrival may end with different values.
 
+use std::collections::BTreeMap;
+
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::{number, results};
 use crate::check::reads::{ANSWERS_MIN, REPLICATION_LAG};
 use crate::check::{Lives, ReadCheck};
 use crate::history::{Action, Operation};
-use crate::maps::SlabMap;
 use crate::workload::probe_keys;
 
 /// The name of the check.
@@ -39,7 +40,7 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
         let text = || format!("no node saw another's write, although {} reads followed one", chances.len());
         check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
     }
-    let mut finals: SlabMap<u64, Vec<&Read<'_>>> = SlabMap::new();
+    let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
     for read in reads.iter().filter(|read| read.op.is_final) {
         finals.entry(read.key).or_default().push(read);
     }
@@ -74,11 +75,11 @@ impl<'a> Read<'a> {
 }
 
 /// The values that were written to each key during the load, with their transactions.
-struct Writes<'a>(SlabMap<u64, Vec<(&'a Value, &'a Operation)>>);
+struct Writes<'a>(BTreeMap<u64, Vec<(&'a Value, &'a Operation)>>);
 
 impl<'a> Writes<'a> {
     fn of(history: &'a [Operation]) -> Self {
-        let mut writes: SlabMap<u64, Vec<_>> = SlabMap::new();
+        let mut writes: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for op in history.iter().filter(|op| !op.is_final) {
             let Action::Transact(asked) = &op.action else { continue };
             for write in asked.iter().filter(|operation| operation.kind != MicroKind::Read) {

@@ -1,12 +1,10 @@
 //! The clients on the network, the answers that they wait for, and the requests of clients that have left.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use quipu_maelstrom::{ReplyShape, Request};
 use quipu_node::Time;
-
-use crate::maps::SlabMap;
 
 /// A request that waits for an answer.
 #[derive(Clone, Debug)]
@@ -40,8 +38,8 @@ pub(super) struct Gone {
 /// All clients so far. Their numbers are never reused.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    here: SlabMap<u32, Option<Open>>,
-    gone: SlabMap<u32, Gone>,
+    here: BTreeMap<u32, Option<Open>>,
+    gone: BTreeMap<u32, Gone>,
     /// The requests that their clients gave up before the next one.
     unanswered: BTreeSet<(u32, i64)>,
     /// The highest number so far.

@@ -7,8 +7,6 @@ use std::fmt;
 use quipu_node::{NodeId, Request};
 use quipu_sim::Endpoint;
 
-use crate::maps::inserted;
-
 /// The names that nodes have in messages, by number. Without any, they are n0, n1, and so on.
 ///
 /// Only messages use the names. Reports, logs and folders use the numbers.
@@ -77,7 +75,7 @@ impl NodeNames {
             Err(_) => node.clone(),
         };
         let neighbours = topology.iter().map(|(node, list)| (name(node), list.iter().map(name).collect()));
-        Cow::Owned(Request::Topology(inserted(neighbours)))
+        Cow::Owned(Request::Topology(neighbours.collect()))
     }
 }
 

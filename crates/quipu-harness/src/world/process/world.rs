@@ -3,7 +3,7 @@
 //! It waits for the next event: output of a child, a message due on the network, or the time that the runner asked for.
 //! One thread handles everything, so no state is locked.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use quipu_maelstrom::{Init, ReplyShape, encode_init, encode_request};
@@ -20,7 +20,6 @@ use super::routing::Letter;
 use super::scheduler::{EVENTS_WAITING_MAX, NodeStart, RealTime, Scheduler};
 use super::start::{ProcessConfig, StartError};
 use crate::history::{Bodies, LastWords, Mistake, MistakeKind};
-use crate::maps::SlabMap;
 use crate::world::{Arrival, World};
 
 /// Time for which the nodes' output is still read after a failed start, because it may explain the failure.
@@ -36,7 +35,7 @@ pub struct ProcessWorld {
     pub(super) services: Services,
     pub(super) clients: Clients,
     /// Nodes that have not answered `init` yet, with their deadlines.
-    pub(super) initialising: SlabMap<u16, Time>,
+    pub(super) initialising: BTreeMap<u16, Time>,
     /// True if a node made a mistake after which its `init_ok` cannot be accepted.
     pub(super) init_failed: bool,
     pub(super) arrivals: VecDeque<Arrival>,
@@ -75,7 +74,7 @@ impl ProcessWorld {
             network,
             services,
             clients: Clients::default(),
-            initialising: SlabMap::new(),
+            initialising: BTreeMap::new(),
             init_failed: false,
             arrivals: VecDeque::new(),
             mistakes: MistakeBook::default(),

@@ -7,8 +7,6 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Answer as Found, ErrorKind, Reply, Value};
 use redis::{FromRedisValue, RedisError, Value as Answer};
 
-use crate::maps::inserted;
-
 /// Translates the answer to a command. Acknowledgements do not name the changes that were made and removed.
 pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> {
     let read = match shape {
@@ -25,7 +23,7 @@ pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> 
         // A product with quantity 0 is not in the cart.
         ReplyShape::ReadLines => from(answer).map(|lines: BTreeMap<String, u64>| {
             let lines = lines.into_iter().filter(|(_, quantity)| *quantity > 0);
-            Reply::Lines(Arc::new(inserted(lines.map(|(product, quantity)| (product.into(), quantity)))))
+            Reply::Lines(Arc::new(lines.map(|(product, quantity)| (product.into(), quantity)).collect()))
         }),
         ReplyShape::ReadKey => value(answer).map(|value| Reply::Kv(Found::Value(value))),
         other => Err(format!("no command is answered with {other:?}")),

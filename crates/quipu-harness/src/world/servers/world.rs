@@ -1,5 +1,6 @@
 //! The event loop of a world of servers: waits for answers and injects faults.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -18,7 +19,6 @@ use super::commands::Translation;
 use super::probe::{ProbeError, fence, probe};
 use super::start::{Sites, Start};
 use crate::history::{LastWords, Mistake, MistakeKind, Options, Workload};
-use crate::maps::SlabMap;
 use crate::world::process::LaunchError;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
 use crate::world::process::clock::Clock;
@@ -103,7 +103,7 @@ pub struct ServerWorld {
     places: Vec<Place>,
     sites: Option<Sites>,
     ends: Receiver<ChildEvent>,
-    clients: SlabMap<u32, Client>,
+    clients: BTreeMap<u32, Client>,
     answers: Receiver<Arrival>,
     tell: Sender<Arrival>,
     messages: u64,
@@ -137,7 +137,7 @@ impl ServerWorld {
             addresses,
             sites,
             ends,
-            clients: SlabMap::new(),
+            clients: BTreeMap::new(),
             answers,
             tell,
             messages: 0,

@@ -5,7 +5,6 @@
 
 use quipu_crdt::text::Offset;
 use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
-use quipu_harness::sort;
 use quipu_node::Rng;
 
 use crate::report::Story;
@@ -85,7 +84,7 @@ fn fractions(typing: Typing, rng: &mut Rng) -> String {
         }
         all.extend(own.into_iter().map(|number| (number, letter)));
     }
-    sort::by(&mut all, |one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
+    all.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
     all.into_iter().map(|(_, letter)| letter).collect()
 }
 
