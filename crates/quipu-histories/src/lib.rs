@@ -48,7 +48,6 @@
 pub mod log;
 mod operation;
 pub mod register;
-mod sort;
 pub mod transaction;
 
 pub use operation::{Completion, Operation};

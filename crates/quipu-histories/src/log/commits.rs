@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::{Action, Anomaly, Finding, Log};
-use crate::sort::sort_by_key;
 use crate::{Completion, Operation};
 
 pub(super) fn check(history: &[Operation<Action>], logs: &BTreeMap<u64, Log>, findings: &mut Vec<Finding>) {
@@ -40,7 +39,7 @@ fn commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
         }
     }
     for commits in commits.values_mut() {
-        sort_by_key(commits, |commit| *commit);
+        commits.sort_unstable();
         let mut highest = 0;
         for (_, offset) in commits {
             highest = highest.max(*offset);

@@ -39,7 +39,6 @@ use std::collections::BTreeMap;
 
 pub use anomaly::{Anomaly, Finding, Message};
 
-use crate::sort::sort_by_key;
 use crate::{Completion, Operation};
 
 /// An action of a client.
@@ -179,7 +178,7 @@ impl Log {
             add(Anomaly::InconsistentOffsets, pair);
         }
         let mut by_value = self.entries.clone();
-        sort_by_key(&mut by_value, |entry| (entry.message.value.abs_diff(i64::MIN), 0));
+        by_value.sort_by_key(|entry| entry.message.value);
         for pair in by_value.windows(2).filter(|pair| pair[0].message.value == pair[1].message.value) {
             add(Anomaly::Duplicate, pair);
         }

@@ -32,8 +32,8 @@ impl Configuration {
     }
 
     /// A rank for the narrow search, which keeps the lowest ones.
-    pub(super) fn rank(&self) -> (u64, u64) {
-        (self.used.iter().map(|(_, number)| u64::from(*number)).sum(), self.required.count_ones().into())
+    pub(super) fn rank(&self) -> (u32, u32) {
+        (self.used.iter().map(|(_, number)| number).sum(), self.required.count_ones())
     }
 
     pub(super) fn used_of(&self, pool: usize) -> u32 {

@@ -9,7 +9,6 @@ use super::reason::Reason;
 use super::search::{self, Outcome};
 use super::tasks::Task;
 use super::{Action, Violation};
-use crate::sort::sort_by_key;
 
 /// Explains why `tasks` have no order. Those that completed up to the task `end` have none either.
 pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> Violation {
@@ -18,11 +17,11 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> V
     let failed_at = if let Outcome::Impossible { at } = outcome { at } else { end };
 
     let (mut core, is_minimal) = smallest(tasks, end, steps_max);
-    sort_by_key(&mut core, |number| (tasks[*number].invoked, *number as u64));
+    core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
     let mut sources: Vec<usize> =
         blamed.iter().filter_map(|task| source(task, tasks)).map(|source| source.index).collect();
-    sort_by_key(&mut sources, |source| (*source as u64, 0));
+    sources.sort_unstable();
     sources.dedup();
     let operations: Vec<usize> = blamed.iter().map(|task| task.index).collect();
     sources.retain(|source| !operations.contains(source));
@@ -48,7 +47,7 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
             task.is_required && (task.completed, *number) <= last
         })
         .collect();
-    sort_by_key(&mut others, |number| tasks[*number].completed.map_or((0, 0), |completed| (1, completed)));
+    others.sort_by_key(|number| tasks[*number].completed);
     let mut core = Vec::new();
     let mut is_certain = true;
     let mut is_contradiction = |core: &[usize], more: &[usize]| {

@@ -6,7 +6,6 @@ use super::Action;
 use super::configuration::{Configuration, State, bits};
 use super::order::Trace;
 use super::tasks::{Event, Task, events, seen_until};
-use crate::sort::sort_by_key;
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +223,7 @@ impl<'a> Search<'a> {
             self.insert(&mut after, configuration);
         }
         if let Some(width) = self.width().filter(|width| after.len() > *width) {
-            sort_by_key(&mut after, Configuration::rank);
+            after.sort_by_key(Configuration::rank);
             after.truncate(width);
             self.is_narrowed = true;
         }

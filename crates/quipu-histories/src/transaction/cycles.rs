@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use super::anomaly::{Cycle, Finding, Order};
 use super::graph::{Graph, Kind, State, Walk};
 use super::model::ConsistencyModel;
-use crate::sort::sort_by_key;
 
 /// The number of groups in which cycles are searched.
 const GROUPS_MAX: usize = 32;
@@ -80,7 +79,7 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
             Some(other) => members.extend([(component, other), (component, state / 2)]),
         }
     }
-    sort_by_key(&mut members, |&(component, transaction)| (component.into(), transaction.into()));
+    members.sort_unstable();
     members.dedup();
     let groups = members.chunk_by(|(component, _), (next, _)| component == next);
     groups.map(|group| group.iter().map(|(_, transaction)| *transaction).collect()).collect()

@@ -1,7 +1,6 @@
 //! The graph of dependencies between transactions, and its strongly connected components.
 
 use super::anomaly::{Cause, Dependency, Order};
-use crate::sort::sort_by_key;
 
 /// A dependency in the graph.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +88,7 @@ impl Edges {
         }
         let mut by_invocation: Vec<usize> =
             (0..spans.len()).filter(|number| spans[*number].is_committed).collect();
-        sort_by_key(&mut by_invocation, |number| (spans[*number].process.into(), spans[*number].invoked));
+        by_invocation.sort_by_key(|number| (spans[*number].process, spans[*number].invoked));
         let mut last: Option<usize> = None;
         for to in by_invocation.iter().copied() {
             if let Some(from) = last.filter(|from| spans[*from].process == spans[to].process) {
@@ -99,7 +98,7 @@ impl Edges {
             last = if spans[to].completed.is_some() { Some(to) } else { last };
         }
         if order == Order::RealTime {
-            sort_by_key(&mut by_invocation, |number| (spans[*number].invoked, 0));
+            by_invocation.sort_by_key(|number| spans[*number].invoked);
             for (from, span) in spans.iter().enumerate().filter(|(_, span)| span.is_committed) {
                 let Some(end) = span.completed else { continue };
                 for to in direct_followers(&by_invocation, spans, Some(end)) {

@@ -6,7 +6,6 @@ use super::anomaly::{Cause, Finding, Order};
 use super::graph::{Span, direct_followers};
 use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
-use crate::sort::sort_by_key;
 
 /// The number of writers that a version is linked with. More than one replace it only if updates were lost.
 const FOLLOWERS_MAX: usize = 64;
@@ -57,7 +56,7 @@ pub(super) fn infer(
         }
     }
     for (key, mut register) in registers {
-        sort_by_key(&mut register.writers, |writer| (spans[*writer].invoked, 0));
+        register.writers.sort_by_key(|writer| spans[*writer].invoked);
         register.link(key, index, spans, order, &mut evidence);
     }
     evidence
