@@ -112,7 +112,6 @@
 mod codes;
 mod fields;
 mod logs;
-mod maps;
 mod message;
 mod reply;
 mod reply_shape;

@@ -8,7 +8,6 @@ use quipu_node::{ErrorKind, KvRequest, MicroOperation, NodeId, Reply, Request, V
 
 use crate::fields::Fields;
 use crate::logs;
-use crate::maps::map_of;
 use crate::message::Body;
 use crate::service::kv_fields;
 use crate::value::to_json;
@@ -131,7 +130,7 @@ pub fn encode_request(request: &Request, msg_id: i64) -> Body {
 
 /// The body of an `init` as a harness writes it.
 pub fn encode_init(init: &Init, msg_id: i64) -> Body {
-    map_of([
+    Body::from([
         ("type".into(), "init".into()),
         ("msg_id".into(), msg_id.into()),
         ("node_id".into(), Value::Text(init.node.to_text())),

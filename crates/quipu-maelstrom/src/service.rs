@@ -6,7 +6,6 @@ use quipu_node::{Answer, ErrorKind, KvError, KvRequest, Reply, Service, Value};
 
 use crate::codes::kind_of_code;
 use crate::fields::Fields;
-use crate::maps::map_of;
 use crate::message::Body;
 use crate::reply::write_body;
 use crate::reply_shape::parts;
@@ -122,5 +121,5 @@ pub fn encode_answer(answer: &Result<Answer, KvError>, in_reply_to: &Value) -> B
     };
     let (kind, fields) = parts(&reply);
     let reserved = [("type", kind.into()), ("in_reply_to", in_reply_to.clone())];
-    map_of(fields.into_iter().chain(reserved).map(|(key, value)| (key.into(), value)))
+    fields.into_iter().chain(reserved).map(|(key, value)| (key.into(), value)).collect()
 }

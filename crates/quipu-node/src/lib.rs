@@ -159,7 +159,6 @@ mod alarm;
 mod gossip;
 mod kv;
 mod logs;
-mod maps;
 mod message;
 mod message_display;
 mod message_fields;

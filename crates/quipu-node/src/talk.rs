@@ -16,7 +16,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use crate::kv::{Answer, KvError, KvRequest, Service};
-use crate::maps::IdMap;
 use crate::node::{Cx, Effect, QuestionId, Timer};
 use crate::rng::Rng;
 use crate::time::Time;
@@ -26,7 +25,7 @@ use crate::time::Time;
 /// Start a talk with [`Talks::start`]. Pass every [`crate::Event::Answer`] to [`Talks::answer`] and every
 /// [`Timer::Talk`] to [`Talks::timer`]. Each of them returns the talk's result if the talk has ended.
 pub struct Talks<T> {
-    open: IdMap<Talk<T>>,
+    open: BTreeMap<u64, Talk<T>>,
     asked: BTreeMap<QuestionId, u64>,
     started: u64,
 }
@@ -62,7 +61,7 @@ enum Outgoing {
 impl<T> Talks<T> {
     /// Creates an empty set of talks.
     pub const fn new() -> Self {
-        Self { open: IdMap::new(), asked: BTreeMap::new(), started: 0 }
+        Self { open: BTreeMap::new(), asked: BTreeMap::new(), started: 0 }
     }
 
     /// Starts a talk. Returns its result if it ended without asking anything.
@@ -84,7 +83,7 @@ impl<T> Talks<T> {
         result: Result<Answer, KvError>,
     ) -> Option<T> {
         let id = self.asked.remove(&question)?;
-        let talk = self.open.remove(id)?;
+        let talk = self.open.remove(&id)?;
         talk.line.deliver(question, result);
         self.poll(cx, id, talk)
     }

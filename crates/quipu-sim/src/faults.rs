@@ -176,13 +176,9 @@ fn between(left: &[u16], right: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
 }
 
 /// Sets the senders that a receiver does not hear, if there are any.
-///
-/// Inserts them one by one, because each `collect` into a B-tree compiles its own copy of a sort.
 fn block(blocked: &mut BTreeMap<u16, BTreeSet<u16>>, receiver: u16, senders: &[u16]) {
     if !senders.is_empty() {
-        let mut unheard = BTreeSet::new();
-        unheard.extend(senders);
-        blocked.insert(receiver, unheard);
+        blocked.insert(receiver, senders.iter().copied().collect());
     }
 }
 

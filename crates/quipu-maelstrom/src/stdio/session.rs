@@ -23,7 +23,6 @@ use quipu_node::{
 };
 
 use crate::fields::{Frame, is_json};
-use crate::maps::map_of;
 use crate::reply::encode_reply;
 use crate::request::{Init, decode_init, decode_request};
 use crate::service::{decode_answer, encode_kv_request};
@@ -202,7 +201,7 @@ impl Running {
         let boot = rng.next_u64() >> 1;
         // Below 2^52, so that every JSON library represents the number exactly.
         let question_base = rng.below(1 << 32).cast_signed() << 20;
-        let peers = map_of(init.nodes.iter().map(|node| (node.to_text(), node.clone())));
+        let peers = init.nodes.iter().map(|node| (node.to_text(), node.clone())).collect();
         let identity = Identity { me: init.node, nodes: init.nodes, boot };
         let prefix = source(identity.me.as_str());
         let node = make(&identity);

@@ -41,7 +41,6 @@ pub use settings::{GossipSettings, Overlay};
 pub use wire::{GossipState, Receipt, Replicated};
 
 use crate::alarm::Alarm;
-use crate::maps::map_of;
 use crate::message::PeerMessage;
 use crate::node::{Cx, NodeId, Timer};
 use crate::time::Time;
@@ -118,7 +117,7 @@ impl<S: Replicated> Gossip<S> {
 
     /// Starts with the state recovered from earlier incarnations, and asks a neighbour for newer changes.
     pub fn start(&mut self, cx: &mut Cx<'_>, recovered: &S) {
-        self.numbers = map_of(cx.nodes().iter().cloned().zip(0..));
+        self.numbers = cx.nodes().iter().cloned().zip(0..).collect();
         self.links = cx.nodes().iter().map(|_| Link::default()).collect();
         self.me = self.numbers.get(cx.me()).copied().unwrap_or(0);
         self.neighbours = self.settings.overlay.neighbours(self.me, cx.nodes(), None);

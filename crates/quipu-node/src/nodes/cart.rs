@@ -6,7 +6,6 @@ use quipu_crdt::{Cart, CartError, Causal};
 
 use super::replica::{Records, Replica, change_of};
 use super::settings::{Remedy, Settings};
-use crate::maps::map_of;
 use crate::message::{ChangeKind, ErrorKind};
 use crate::{Cx, Event, Node, Reply, Request};
 
@@ -49,7 +48,7 @@ impl CartNode {
         let shown = |quantity: u128| u64::try_from(quantity).unwrap_or(u64::MAX);
         let lines = self.cart.state().lines();
         let lines = lines.map(|(product, quantity)| (Arc::clone(product), shown(quantity)));
-        Reply::Lines(Arc::new(map_of(lines)))
+        Reply::Lines(Arc::new(lines.collect()))
     }
 
     fn add(&mut self, cx: &mut Cx<'_>, product: Arc<str>, quantity: u64) -> Result<Reply, Refused> {

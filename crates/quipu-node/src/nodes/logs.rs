@@ -17,7 +17,6 @@ use std::sync::Arc;
 use super::failure::{Failure, read_patiently};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
-use crate::maps::map_of;
 use crate::{
     Kv, KvClient, KvError, LogMessages, LogOffsets, LogReply, LogRequest, Node, Reply, Request, Service,
     Value, all,
@@ -83,7 +82,7 @@ impl Store {
             return Err(failure.clone());
         }
         // A poll may leave out logs. So a lost answer about one of them does not hold up the others.
-        Ok(map_of(logs.into_iter().filter_map(Result::ok).filter(|(_, messages)| !messages.is_empty())))
+        Ok(logs.into_iter().filter_map(Result::ok).filter(|(_, messages)| !messages.is_empty()).collect())
     }
 
     async fn commit(&self, offsets: &LogOffsets) -> Result<(), Failure> {

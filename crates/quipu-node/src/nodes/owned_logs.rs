@@ -21,7 +21,6 @@ use quipu_crdt::GSet;
 
 use super::replica::{Records, Replica};
 use super::settings::Settings;
-use crate::maps::{IdMap, map_of};
 use crate::{
     Cx, ErrorKind, Event, LogMessages, LogOffsets, LogReply, LogRequest, Node, NodeId, PeerMessage, Reply,
     ReplyTo, Request, Timer, Value,
@@ -44,7 +43,7 @@ pub struct OwnedLogs {
     /// True if commits are entries too, each a pair of log and offset.
     shares_commits: bool,
     /// The clients that wait until their message is in its log, by count.
-    waiting: IdMap<(ReplyTo, Arc<str>, Value)>,
+    waiting: BTreeMap<u64, (ReplyTo, Arc<str>, Value)>,
     count: u64,
 }
 
@@ -66,7 +65,7 @@ impl OwnedLogs {
             placed: BTreeMap::new(),
             committed: LogOffsets::new(),
             shares_commits: false,
-            waiting: IdMap::new(),
+            waiting: BTreeMap::new(),
             count: 0,
         }
     }
@@ -96,7 +95,7 @@ impl OwnedLogs {
             }
             LogRequest::ListCommittedOffsets(keys) => {
                 let offset = |key: &Arc<str>| Some((Arc::clone(key), *self.committed.get(key)?));
-                LogReply::CommittedOffsets(map_of(keys.iter().filter_map(offset)))
+                LogReply::CommittedOffsets(keys.iter().filter_map(offset).collect())
             }
         };
         cx.reply(from, Reply::Log(reply));
@@ -119,14 +118,14 @@ impl OwnedLogs {
             let next: Vec<_> = next.map(|(_, (offset, message))| (*offset, message.clone())).collect();
             (!next.is_empty()).then_some((key, next))
         };
-        map_of(offsets.into_iter().filter_map(messages))
+        offsets.into_iter().filter_map(messages).collect()
     }
 
     /// Sends a client's message to the owner of its log, or appends it if that is this node.
     fn pass_on(&mut self, cx: &mut Cx<'_>, count: u64) {
-        let Some((from, key, content)) = self.waiting.get(count) else { return };
+        let Some((from, key, content)) = self.waiting.get(&count) else { return };
         if cx.now() >= self.settings.give_up_at(from.deadline) {
-            if let Some((from, ..)) = self.waiting.remove(count) {
+            if let Some((from, ..)) = self.waiting.remove(&count) {
                 cx.reply(from, Reply::error(ErrorKind::Timeout, "the owner of the log did not answer"));
             }
             return;
@@ -138,7 +137,7 @@ impl OwnedLogs {
         } else {
             cx.send(&owner, PeerMessage::LogMessage { boot, count, key, content });
         }
-        if self.waiting.contains_key(count) {
+        if self.waiting.contains_key(&count) {
             cx.set_timer(RESEND_AFTER, Timer::Deadline(count));
         }
     }
@@ -168,7 +167,7 @@ impl OwnedLogs {
             self.logs.entry(key).or_default().insert(offset, message);
             self.placed.insert(id, offset);
             if id.0 == cx.boot()
-                && let Some((from, ..)) = self.waiting.remove(id.1)
+                && let Some((from, ..)) = self.waiting.remove(&id.1)
             {
                 cx.reply(from, Reply::Log(LogReply::Sent(offset)));
             }

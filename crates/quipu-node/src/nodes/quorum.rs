@@ -12,7 +12,6 @@ use std::time::Duration;
 use super::counts::{Count, Outcome};
 use super::leader::{LeaderMessage as Message, Seen, decode, encode, first_number};
 use super::settings::Settings;
-use crate::maps::IdMap;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
 /// A node that leads or follows.
@@ -21,7 +20,7 @@ pub struct Quorum {
     answer_within: Duration,
     values: BTreeMap<u64, i64>,
     /// At the leader: changes that a majority does not have yet, by position.
-    pending: IdMap<Entry>,
+    pending: BTreeMap<u64, Entry>,
     position: u64,
     applied: Seen,
     /// The number of records written and durable since the start.
@@ -29,7 +28,7 @@ pub struct Quorum {
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
     /// At any node: the operations of its own clients. True for an `add` without a key.
-    ops: IdMap<(ReplyTo, Count, bool)>,
+    ops: BTreeMap<u64, (ReplyTo, Count, bool)>,
     started: u64,
 }
 
@@ -48,12 +47,12 @@ impl Quorum {
         Self {
             answer_within: settings.answer_within,
             values: BTreeMap::new(),
-            pending: IdMap::new(),
+            pending: BTreeMap::new(),
             position: 0,
             applied: Seen::default(),
             written: 0,
             unsynced: BTreeMap::new(),
-            ops: IdMap::new(),
+            ops: BTreeMap::new(),
             started: 0,
         }
     }
@@ -136,12 +135,12 @@ impl Quorum {
     }
 
     fn kept(&mut self, cx: &mut Cx<'_>, position: u64, by: NodeId) {
-        let Some(entry) = self.pending.get_mut(position) else { return };
+        let Some(entry) = self.pending.get_mut(&position) else { return };
         if !entry.kept_by.contains(&by) {
             entry.kept_by.push(by);
         }
         if entry.kept_by.len() > cx.nodes().len() / 2
-            && let Some(Entry { origin, op, value, .. }) = self.pending.remove(position)
+            && let Some(Entry { origin, op, value, .. }) = self.pending.remove(&position)
         {
             self.tell(cx, &origin, Message::Done { op, value });
         }
@@ -156,7 +155,7 @@ impl Quorum {
     }
 
     fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
-        if let Some((from, _, adds)) = self.ops.remove(op) {
+        if let Some((from, _, adds)) = self.ops.remove(&op) {
             cx.reply(from, outcome.to_reply(adds));
         }
     }
@@ -173,7 +172,7 @@ impl Node for Quorum {
                 }
             }
             Event::Timer(Timer::Deadline(op)) => {
-                let reads = self.ops.get(op).is_some_and(|(_, count, _)| count.delta == 0);
+                let reads = self.ops.get(&op).is_some_and(|(_, count, _)| count.delta == 0);
                 self.end(cx, op, if reads { Outcome::Failed } else { Outcome::Unknown });
             }
             Event::Durable { records } => self.synced(cx, records),

@@ -12,8 +12,6 @@ use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::ser::{SerializeMap, SerializeSeq};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::maps::map_of;
-
 /// A value of the JSON data model. Clones are cheap, because they share their content.
 ///
 /// Values are equal if type and value are equal, as in Maelstrom's services: `1` and `1.0` differ. The order is total
@@ -60,7 +58,7 @@ impl Value {
 
     /// Creates a map from entries.
     pub fn map<K: Into<Arc<str>>>(entries: impl IntoIterator<Item = (K, Value)>) -> Self {
-        Self::Map(Arc::new(map_of(entries.into_iter().map(|(key, value)| (key.into(), value)))))
+        Self::Map(Arc::new(entries.into_iter().map(|(key, value)| (key.into(), value)).collect()))
     }
 
     /// The integer, if this is one of at most 128 bits.

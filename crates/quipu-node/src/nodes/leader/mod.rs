@@ -6,7 +6,7 @@
 mod home;
 mod messages;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub(super) use home::{Seen, decode, encode};
@@ -16,7 +16,6 @@ use home::Home;
 
 use super::counts::{Count, Outcome};
 use super::settings::Settings;
-use crate::maps::IdMap;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
 /// The conversation of an add with the leader.
@@ -85,7 +84,7 @@ impl LeaderSettings {
 pub struct Leader {
     settings: LeaderSettings,
     home: Home,
-    ops: IdMap<Op>,
+    ops: BTreeMap<u64, Op>,
     started: u64,
     /// Messages between the leader and itself that are not processed yet.
     own: VecDeque<LeaderMessage>,
@@ -118,7 +117,7 @@ impl Leader {
     /// Creates a node without operations.
     pub fn new(settings: LeaderSettings) -> Self {
         let home = Home::new(settings.lease, settings.fencing);
-        Self { settings, home, ops: IdMap::new(), started: 0, own: VecDeque::new() }
+        Self { settings, home, ops: BTreeMap::new(), started: 0, own: VecDeque::new() }
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
@@ -140,7 +139,7 @@ impl Leader {
 
     /// Sends the first message of an operation, or the first message again after a refusal.
     fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(op) else { return };
+        let Some(open) = self.ops.get_mut(&op) else { return };
         open.stage = Stage::Asked;
         let Count { key, delta } = open.count;
         let message = match self.settings.conversation {
@@ -187,7 +186,7 @@ impl Leader {
     }
 
     fn on_value(&mut self, cx: &mut Cx<'_>, op: u64, value: i64, token: u64) {
-        let Some(open) = self.ops.get_mut(op).filter(|open| open.stage == Stage::Asked) else { return };
+        let Some(open) = self.ops.get_mut(&op).filter(|open| open.stage == Stage::Asked) else { return };
         if open.count.delta == 0 {
             return self.end(cx, op, Outcome::Done(value));
         }
@@ -197,7 +196,7 @@ impl Leader {
 
     /// Continues after the computation or the back-off.
     fn go_on(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(op) else { return };
+        let Some(open) = self.ops.get_mut(&op) else { return };
         let Stage::Computing { value: from, token } = open.stage else {
             if open.stage == Stage::BackingOff {
                 self.begin(cx, op);
@@ -221,7 +220,7 @@ impl Leader {
     }
 
     fn on_refusal(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(op).filter(|open| open.stage == Stage::Sent) else { return };
+        let Some(open) = self.ops.get_mut(&op).filter(|open| open.stage == Stage::Sent) else { return };
         open.stage = Stage::BackingOff;
         let span = self.settings.backoff.saturating_mul(1 << open.refusals.min(16));
         open.refusals += 1;
@@ -232,14 +231,14 @@ impl Leader {
 
     /// Answers the client. Later messages for this operation find no operation.
     fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
-        if let Some(Op { from, adds, .. }) = self.ops.remove(op) {
+        if let Some(Op { from, adds, .. }) = self.ops.remove(&op) {
             cx.reply(from, outcome.to_reply(adds));
         }
     }
 
     /// Gives up an operation. A change without an answer may still be carried out.
     fn give_up(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get(op) else { return };
+        let Some(open) = self.ops.get(&op) else { return };
         let (Count { key, delta }, stage) = (open.count, open.stage);
         if self.settings.conversation == Conversation::Lock && delta != 0 && stage != Stage::Sent {
             self.tell_leader(cx, LeaderMessage::Leave { op, key });
