@@ -8,7 +8,7 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
 use quipu_site::{CausalBuffer, Hello, Message};
-use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, ordered};
+use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store};
 use serde_bytes::Bytes;
 
 use crate::link::fuzzing::feed_signals;
@@ -239,12 +239,12 @@ impl FuzzSite {
     /// Returns what clients see of each key. The parts of a hash or set are in the order of names.
     fn content(&mut self) -> Vec<(Vec<u8>, Vec<Option<Reply>>)> {
         let mut keys = self.keys();
-        ordered::sort(&mut keys);
+        keys.sort();
         let commands = ["GET", "HGETALL", "SMEMBERS", "PFCOUNT", "PEXPIRETIME"];
         let mut see = |command: &str, key: &[u8]| {
             let mut reply = self.call(&[command.as_bytes(), key]);
             if let Some(Reply::Array(parts)) = &mut reply {
-                ordered::sort_by_key(parts, |part| format!("{part:?}"));
+                parts.sort_by_key(|part| format!("{part:?}"));
             }
             reply
         };

@@ -93,7 +93,6 @@ mod replication;
 mod server;
 mod shard;
 mod slots;
-mod small_map;
 mod status;
 mod storage;
 mod tasks;

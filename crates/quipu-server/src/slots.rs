@@ -2,8 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use quipu_store::ordered;
-
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
 
@@ -46,7 +44,7 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
         let (begin, end) = part.split_once('-').unwrap_or((part, part));
         numbers.extend(begin.parse::<u16>().ok()?..=end.parse().ok()?);
     }
-    ordered::sort(&mut numbers);
+    numbers.sort_unstable();
     numbers.dedup();
     Some(numbers).filter(|numbers| !numbers.is_empty())
 }

@@ -2,11 +2,10 @@
 //!
 //! A digest covers replies and not memory, so it is the same for all encodings and releases.
 //!
-//! Imports: `database`, `execute`, `ordered`, `protocol`, `store`.
+//! Imports: `database`, `execute`, `protocol`, `store`.
 
 use crate::database::Database;
 use crate::execute::execute;
-use crate::ordered;
 use crate::protocol::{Output, Replies, Reply};
 use crate::store::Store;
 
@@ -45,7 +44,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         };
         // Sites can list the same entries in different orders.
         let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
-        ordered::sort(&mut entries);
+        entries.sort();
         let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
         digest.update(&bytes);
     }

@@ -49,7 +49,7 @@
 //!
 //! The modules are layers, and each imports only those above it in this list. Each `mod.rs` lists its files.
 //!
-//! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact
+//! - `varint.rs`, `number.rs`, `format.rs`, `database.rs`: encoded integers, exact
 //!   decimals, the numbers of formats, and the stored names of keys.
 //! - `mode.rs`, `presets.rs`: the consistency modes, and those that well-known packages need.
 //! - `buffer/`: buffers that pass large values on without copying them.
@@ -83,7 +83,6 @@ mod keyspace;
 mod mode;
 mod notifications;
 mod number;
-pub mod ordered;
 mod presets;
 mod protocol;
 mod replay;

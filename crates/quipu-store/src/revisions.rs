@@ -4,7 +4,7 @@
 //! also leaves a *revision* in the reserved key: the time, and the value or its absence. A server gives the
 //! latest revision to all its ranges. A revision's name has its time, so an older one never overwrites it.
 //!
-//! Imports: `ordered`, `store`.
+//! Imports: `store`.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ impl Revisions {
     fn horizon(&self) -> u64 {
         let mut times: Vec<u64> =
             self.0.values().filter(|one| one.value.is_none()).map(|one| one.time).collect();
-        crate::ordered::sort(&mut times);
+        times.sort_unstable();
         times.len().checked_sub(MAX_DELETIONS).map_or(0, |oldest| times[oldest])
     }
 }

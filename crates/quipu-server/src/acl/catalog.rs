@@ -1,7 +1,7 @@
 //! The commands that the rules of users can name.
 
 use quipu_store::category::{self, Categories};
-use quipu_store::{CommandSpec, flag, ordered};
+use quipu_store::{CommandSpec, flag};
 
 /// All commands and subcommands, sorted by name. A command's *place* is its index here.
 ///
@@ -44,7 +44,7 @@ impl Catalog {
         let mut entries: Vec<_> = specs.map(entry).collect();
         let mut places = vec![0; entries.len()];
         entries.extend(include_str!("commands.txt").lines().map(CatalogEntry::parse));
-        ordered::sort_by_key(&mut entries, |entry| entry.name);
+        entries.sort_by_key(|entry| entry.name);
         for (place, entry) in entries.iter().enumerate() {
             entry.spec.inspect(|spec| places[spec.id] = place);
         }

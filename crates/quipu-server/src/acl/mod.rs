@@ -6,7 +6,7 @@
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file. `log.rs`: the latest denials.
 //!
-//! Imports: `cluster`, `config`, `net`, `slots`, `small_map`.
+//! Imports: `cluster`, `config`, `net`, `slots`.
 
 mod catalog;
 pub(crate) mod file;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
-use quipu_store::{CommandSpec, Gauges, RESERVED, Store, flag, ordered};
+use quipu_store::{CommandSpec, Gauges, RESERVED, Store, flag};
 
 use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
@@ -90,7 +90,7 @@ impl Acl {
             let _ = user.apply_all(&std::str::from_utf8(&rules).ok()?.split(' ').collect::<Vec<_>>());
             Some((name.to_owned(), user))
         });
-        self.users = Arc::new(Users::new(catalog, ordered::collect(stored), config));
+        self.users = Arc::new(Users::new(catalog, stored.collect(), config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
         self.read = Some(revision(store));
     }

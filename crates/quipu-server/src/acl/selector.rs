@@ -1,13 +1,13 @@
 //! A set of permissions: commands, keys and channels. A user has one or more, and one must allow a command.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use quipu_store::category::{self, Categories};
 use quipu_store::key_spec::{CHANGES, EXPOSES, NOT_KEY};
 use quipu_store::{ChannelArgs, CommandSpec};
 
 use super::Catalog;
-use crate::small_map::SmallMap;
 
 /// The bit of commands that do not exist yet. Only `+@all` sets it.
 const FUTURE: usize = 511;
@@ -55,7 +55,7 @@ impl CommandSet {
 pub(super) struct Selector {
     commands: CommandSet,
     /// Commands that are allowed only with one of these first arguments.
-    arguments: SmallMap<usize, Vec<String>>,
+    arguments: BTreeMap<usize, Vec<String>>,
     /// Patterns of keys, each with the allowed access. `None` allows all keys.
     keys: Option<Vec<(String, u8)>>,
     /// Patterns of channels. `None` allows all.
@@ -104,7 +104,7 @@ impl Selector {
     }
 
     pub(super) const fn all() -> Self {
-        Self { commands: CommandSet::ALL, arguments: SmallMap::new(), keys: None, channels: None }
+        Self { commands: CommandSet::ALL, arguments: BTreeMap::new(), keys: None, channels: None }
     }
 
     /// Returns the reason for which a command is not allowed.
@@ -174,7 +174,7 @@ impl Selector {
 
     fn reset_commands(&mut self, commands: CommandSet) {
         self.commands = commands;
-        self.arguments = SmallMap::new();
+        self.arguments = BTreeMap::new();
     }
 
     fn add_key(&mut self, pattern: &str, access: u8) -> Result<(), &'static str> {
@@ -219,7 +219,7 @@ impl Selector {
                 _ if argument.is_empty() => return Err(SYNTAX),
                 entry if entry.is_container() => return Err(UNKNOWN),
                 _ => {
-                    let arguments = self.arguments.get_or_insert_with(command, Vec::new);
+                    let arguments = self.arguments.entry(command).or_default();
                     if arguments.iter().all(|known| !known.eq_ignore_ascii_case(argument)) {
                         arguments.push(argument.to_owned());
                     }

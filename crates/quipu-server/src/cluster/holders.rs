@@ -1,6 +1,5 @@
 //! The servers that hold each range.
 
-use quipu_store::ordered;
 use serde::{Deserialize, Serialize};
 
 /// A server with the ranges that it serves. This is the content of its announcement.
@@ -60,7 +59,7 @@ impl Holders {
 
     fn sort(&mut self) {
         // Those on other machines are in the same order everywhere.
-        ordered::sort_by_key(&mut self.0, |known| (known.is_suspect, !known.is_near, known.holder.address()));
+        self.0.sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
     }
 
     pub(crate) fn forget_silent(&mut self, since: u64) {

@@ -12,8 +12,6 @@ pub(crate) mod route;
 
 use std::collections::BTreeSet;
 
-use quipu_store::ordered;
-
 use crate::clock::steady;
 use crate::config::Config;
 use crate::config::holding::Holding;
@@ -78,7 +76,7 @@ impl Ranges {
             me,
             map,
             echo: steady(),
-            wanted: ordered::collect(own),
+            wanted: own.into_iter().collect(),
             leaving: BTreeSet::new(),
             releasing: None,
             tls_port: config.tls.port,
@@ -147,7 +145,7 @@ impl Ranges {
 
     /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
     pub(crate) fn leave(&mut self) -> bool {
-        self.leaving = ordered::collect(self.me.ranges.iter().copied());
+        self.leaving = self.me.ranges.iter().copied().collect();
         self.leaving.iter().all(|range| self.other_holder(*range).is_some())
     }
 
@@ -171,7 +169,7 @@ impl Ranges {
         if held.iter().any(|range| !wanted.contains(range) && self.other_holder(*range).is_none()) {
             return Err("no other server holds one of these ranges: let another one take it first");
         }
-        self.wanted = ordered::collect(wanted);
+        self.wanted = wanted.into_iter().collect();
         Ok(())
     }
 

@@ -7,7 +7,6 @@ use std::convert::Infallible;
 use axum::body::{Body, Bytes};
 use axum::http::{Method, StatusCode};
 use futures_util::stream::poll_fn;
-use quipu_store::ordered;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use tokio::sync::mpsc::{self, Receiver};
@@ -94,7 +93,7 @@ pub(super) fn endpoints() -> [Endpoint; 2] {
 async fn begin(call: HttpCall, keys: Keys) -> Result<EventStream, Problem> {
     check(&call, &keys).await?;
     let name = |name: &Text| random_name(&name.0).map(str::to_owned);
-    let bytes = |texts: Vec<Text>| ordered::collect(texts.into_iter().map(|text| text.0));
+    let bytes = |texts: Vec<Text>| texts.into_iter().map(|text| text.0).collect();
     let (events, stream) = mpsc::channel(1);
     let watch = Watch {
         client: if keys.presence.is_empty() { String::new() } else { name(&keys.client)? },

@@ -177,7 +177,7 @@ impl Unsent {
                     self.scans.push((pattern, std::mem::take(cursor)));
                 }
                 let keys = std::mem::replace(keys, Reply::Null).parts().into_iter().filter_map(Reply::text);
-                let keys: BTreeSet<_> = quipu_store::ordered::collect(keys.map(|key| key.0));
+                let keys: BTreeSet<_> = keys.map(|key| key.0).collect();
                 for key in keys {
                     self.add(Changed::Value(key));
                 }

@@ -1,5 +1,6 @@
 //! The background tasks of the server and of each shard. Those of a shard end when it moves away.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::sync::mpsc::{TrySendError, sync_channel};
@@ -16,7 +17,6 @@ use crate::replication::{handshake, shared_log};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::Shard;
 use crate::shard::saves::write_rdb;
-use crate::small_map::SmallMap;
 use crate::tasks::{TICK, essential, spawn};
 
 /// A commit follows when clients were served this many times in a row without sending a command.
@@ -45,7 +45,7 @@ pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     if server.borrow().ranges.is_none() {
         return opened.into_iter().for_each(|opened| spawn_shard(server, opened));
     }
-    let mut tasks = SmallMap::new();
+    let mut tasks = BTreeMap::new();
     for opened in opened {
         tasks.insert(opened.range, spawn_movable(server, opened));
     }

@@ -4,7 +4,7 @@
 //! - `range_moves.rs`: acquiring and releasing ranges while the server runs.
 //!
 //! Imports: `clock`, `cluster`, `config`, `error`, `logging`, `net`, `registry`, `replication`, `server`,
-//! `shard`, `small_map`, `storage`, `tasks`.
+//! `shard`, `storage`, `tasks`.
 
 pub(crate) mod background;
 mod range_moves;

@@ -1,5 +1,6 @@
 //! Acquiring and releasing ranges of keys while the server runs.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -18,7 +19,6 @@ use crate::replication::{discovery, shared_log};
 use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::{Global, Shard};
-use crate::small_map::SmallMap;
 use crate::tasks::spawn;
 
 /// The interval at which the server checks for moves, and for their progress.
@@ -34,7 +34,7 @@ enum RangeMove {
 }
 
 /// Acquires and releases ranges according to the setting `hold`. `tasks` are those of each shard.
-pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, JoinHandle<()>>) {
+pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {
         sleep(CHECK_INTERVAL).await;
@@ -138,7 +138,7 @@ async fn catch_up(shard: &ShardHandle) {
 }
 
 /// Releases a range that another server holds. If that cannot get the latest changes, it stays for a retry.
-async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+async fn release(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;
     wait_for_script(shard.server()).await;
@@ -158,7 +158,7 @@ async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>)
 }
 
 /// Ends a shard whose changes all are at another site.
-async fn close(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+async fn close(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     shared_log::leave(shard).await?;
     shard.get()?.logger.notice("this server has released it");
     let disk = shard.get()?.wal.disk().clone();

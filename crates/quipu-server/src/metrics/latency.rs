@@ -2,12 +2,11 @@
 //!
 //! Nothing is noted while `latency-monitor-threshold` is 0.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::small_map::SmallMap;
 
 /// The maximum number of samples of an event that are kept, as in Redis.
 const MAX_SAMPLES: usize = 160;
@@ -44,7 +43,7 @@ const EVENTS: [(&str, &str); 5] = [
 pub(crate) struct Latency {
     /// 0 switches the monitor off.
     threshold: u64,
-    events: SmallMap<&'static str, LatencyEvent>,
+    events: BTreeMap<&'static str, LatencyEvent>,
 }
 
 /// The samples of one event: the second, and the longest duration within it in milliseconds.
@@ -74,7 +73,7 @@ impl Latency {
         if !self.is_on() || millis < self.threshold {
             return;
         }
-        let event = self.events.get_or_insert_with(event, LatencyEvent::default);
+        let event = self.events.entry(event).or_default();
         event.max = event.max.max(millis);
         match event.samples.back_mut() {
             Some((second, max)) if *second == now / 1000 => *max = millis.max(*max),
@@ -111,7 +110,7 @@ impl Latency {
     pub(crate) fn reset(&mut self, names: &[&[u8]]) -> usize {
         let before = self.events.len();
         let is_named = |event: &str| names.iter().any(|name| name.eq_ignore_ascii_case(event.as_bytes()));
-        self.events.retain(|event| !names.is_empty() && !is_named(event));
+        self.events.retain(|event, _| !names.is_empty() && !is_named(event));
         before - self.events.len()
     }
 

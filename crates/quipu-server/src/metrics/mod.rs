@@ -2,7 +2,7 @@
 //!
 //! `status` presents them.
 //!
-//! Imports: `clock`, `small_map`.
+//! Imports: `clock`.
 
 pub(crate) mod command_stats;
 pub(crate) mod counters;

@@ -15,7 +15,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use futures_util::StreamExt;
 use quipu_site::SnapshotStep;
-use quipu_store::ordered;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
@@ -283,7 +282,7 @@ impl Bucket {
                 let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
                 chunks.extend(subject.strip_prefix(&prefix).map(|id| (id.to_owned(), count)));
             }
-            ordered::sort(&mut chunks);
+            chunks.sort();
             Ok(chunks)
         };
         self.traffic.wait(list).await

@@ -9,11 +9,10 @@
 //! | [`OVERLOADED`] | Such commands also wait at other sites, which could forward them to this one. |
 //! | [`MAX_QUEUE`] | Messages are dropped. Only a single script or transaction that publishes this much gets here. |
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use tokio::sync::{Mutex, Notify};
-
-use crate::small_map::SmallMap;
 
 pub(crate) const BUSY: usize = 1 << 20;
 pub(crate) const FULL: usize = 8 << 20;
@@ -54,7 +53,7 @@ impl Pressure {
 #[derive(Default)]
 pub(crate) struct Congestion {
     /// The queues of each shard by its range, and those to other servers under `None`.
-    parts: SmallMap<Option<u16>, Pressure>,
+    parts: BTreeMap<Option<u16>, Pressure>,
     total: Pressure,
     /// Waiting publishers hold this in turn, so that a fast one cannot starve the others.
     line: Rc<Mutex<()>>,
@@ -75,7 +74,7 @@ impl Congestion {
     /// Notes the backpressure of a shard's queues, or of those to other servers. Call it after each change.
     pub(super) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
         self.parts.insert(range, pressure);
-        let total = self.parts.iter().fold(Pressure::default(), |total, (_, part)| total.or(*part));
+        let total = self.parts.values().fold(Pressure::default(), |total, part| total.or(*part));
         if self.total.is_full && !total.is_full {
             self.room.notify_waiters();
         }

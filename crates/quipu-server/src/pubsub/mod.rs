@@ -6,7 +6,7 @@
 //! - `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.
 //! - `feed.rs`: queues without a link. `missed.rs`: losses. `congestion.rs`: backpressure.
 //!
-//! Imports: `clock`, `net`, `registry`, `small_map`.
+//! Imports: `clock`, `net`, `registry`.
 
 pub(crate) mod broker;
 pub(crate) mod channels;

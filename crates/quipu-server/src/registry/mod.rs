@@ -154,7 +154,7 @@ impl Clients {
         }
         let mut largest: Vec<_> =
             evictable.map(|client| (Reverse(client.buffers.charged()), client.id)).collect();
-        quipu_store::ordered::sort(&mut largest);
+        largest.sort();
         for (Reverse(size), id) in largest {
             if total <= limit {
                 break;

@@ -61,7 +61,7 @@ impl Server {
     fn shared_state(&self) -> Merged {
         let version = |store: &Store| (store.id(), store.watches.changes_of(RESERVED), store.format());
         let mut state: Merged = self.loaded_stores().map(version).collect();
-        quipu_store::ordered::sort(&mut state);
+        state.sort();
         state
     }
 }

@@ -1,6 +1,6 @@
 //! The shards of a server, by their ranges.
 
-use quipu_store::{Store, ordered};
+use quipu_store::Store;
 
 use crate::shard::Shard;
 
@@ -66,7 +66,7 @@ impl Shards {
     /// Returns the ranges of all shards, ascending.
     pub(crate) fn ranges(&self) -> Vec<u16> {
         let mut ranges: Vec<u16> = self.iter().map(Shard::range).collect();
-        ordered::sort(&mut ranges);
+        ranges.sort_unstable();
         ranges
     }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
 use quipu_site::{ElectionStatus, Presence, Site, Wal};
-use quipu_store::{ELECTED, Voter, ordered};
+use quipu_store::{ELECTED, Voter};
 
 use super::global::Global;
 use crate::clock::steady;
@@ -139,7 +139,7 @@ impl ElectionWatch {
 pub(crate) fn names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str> {
     let mut names: Vec<&str> =
         voters.iter().filter(|voter| test(voter)).map(|voter| voter.name.as_str()).collect();
-    ordered::sort(&mut names);
+    names.sort_unstable();
     names
 }
 

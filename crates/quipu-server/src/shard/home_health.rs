@@ -6,7 +6,7 @@ use std::path::Path;
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Peer, Site, Wal};
-use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, ordered, presets};
+use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, presets};
 
 use super::election;
 use crate::clock::steady;
@@ -85,7 +85,7 @@ impl HomeHealth {
             let state = if is_unread { HomeState::Up } else { state };
             (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
         });
-        self.homes = ordered::collect(fixed.chain(elected));
+        self.homes = fixed.chain(elected).collect();
         self.is_missing =
             has_others && site.store.format() >= HOMES && !site.store.homes.all().contains_key(&b""[..]);
         if has_others
@@ -180,5 +180,5 @@ fn missing_presets(store: &Store) -> Option<String> {
 
 fn modes_of(site: &Site) -> Option<BTreeMap<Vec<u8>, Mode>> {
     let modes = site.store.homes.modes().map(|(prefix, mode)| (prefix.to_vec(), mode));
-    (!site.is_loading()).then(|| ordered::collect(modes))
+    (!site.is_loading()).then(|| modes.collect())
 }

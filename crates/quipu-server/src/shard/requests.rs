@@ -6,7 +6,7 @@ use std::rc::Rc;
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use quipu_crdt::NodeName;
 use quipu_site::{Outcome, Task};
-use quipu_store::{Store, ordered};
+use quipu_store::Store;
 
 use tokio::sync::Notify;
 
@@ -148,7 +148,7 @@ impl WaitingClients {
 
     /// Adds to the number of blocked clients for each key of a task.
     fn count(&mut self, task: &Task, clients: isize) {
-        let keys: BTreeSet<&[u8]> = ordered::collect(task.sources());
+        let keys: BTreeSet<&[u8]> = task.sources().into_iter().collect();
         for key in keys {
             let queue = (task.database, key.to_vec());
             let count = self.waiting.remove(&queue).unwrap_or(0).saturating_add_signed(clients);

@@ -3,8 +3,7 @@
 //!
 //! This file combines the health of all shards, and `election.rs` describes their elected homes.
 //!
-//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`,
-//! `small_map`.
+//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`.
 
 mod election;
 pub(crate) mod info;
@@ -16,7 +15,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 use quipu_site::IN_SYNC;
-use quipu_store::{Lookups, ordered};
+use quipu_store::Lookups;
 
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
@@ -48,7 +47,7 @@ fn lacks_home(shards: &Shards) -> bool {
 pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     let mut all: Vec<String> =
         shards.iter().flat_map(|shard| shard.home_health.problems()).map(str::to_owned).collect();
-    ordered::sort(&mut all);
+    all.sort();
     all.dedup();
     all
 }

@@ -1,5 +1,6 @@
 //! The metrics for Prometheus.
 
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
@@ -14,7 +15,6 @@ use crate::metrics::process::cpu_time;
 use crate::registry::Client;
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
-use crate::small_map::SmallMap;
 
 /// The answer to scrapers on other machines.
 const MOVED: &str = "This port does not serve metrics to other machines.\n\
@@ -168,9 +168,13 @@ fn calls(stats: &CommandStats, page: &mut Page) {
 fn replication(server: &Server, page: &mut Page) {
     let members = members(&server.shards);
     page.metric("quipu_peer_up", "1 if the site is linked");
-    members.iter().for_each(|(site, (is_up, _))| page.labelled("site", site, u8::from(*is_up)));
+    for (site, (is_up, _)) in &members {
+        page.labelled("site", site, u8::from(*is_up));
+    }
     page.metric("quipu_peer_lag_bytes", "Replication lag: bytes that a site has not acknowledged");
-    members.iter().for_each(|(site, (_, lag))| page.labelled("site", site, *lag));
+    for (site, (_, lag)) in &members {
+        page.labelled("site", site, *lag);
+    }
     if let Some((is_up, lag)) = shared_log_state(server) {
         page.metric("quipu_shared_log_up", "1 if the shared log is reachable").value(u8::from(is_up));
         page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log").value(lag);
@@ -247,15 +251,15 @@ fn race_counts(shards: &Shards, page: &mut Page) {
 }
 
 /// Returns the other sites, whether each is linked, and its lag in bytes. The worst range counts.
-fn members(shards: &Shards) -> SmallMap<String, (bool, u64)> {
-    let mut all = SmallMap::new();
+fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
+    let mut all = BTreeMap::new();
     // Read replicas and witnesses have no replication links.
     for Shard { site, wal, .. } in
         shards.iter().filter(|shard| !shard.site.only_reads() && !shard.site.is_witness())
     {
         for name in site.members().into_keys().filter(|name| name != site.name().as_str()) {
             let peer = site.peer(name.as_str().into());
-            let (is_up, lag) = all.get_or_insert_with(name, || (true, 0));
+            let (is_up, lag) = all.entry(name).or_insert((true, 0));
             *is_up &= peer.is_some_and(Peer::is_linked);
             // A member that was not linked since the start may lack the whole WAL.
             *lag = wal.end().saturating_sub(peer.map_or(0, Peer::known).max(wal.begin())).max(*lag);

@@ -8,7 +8,7 @@ use std::io;
 
 use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
 use quipu_site::{Entry, Wal};
-use quipu_store::{Frame, Rope, keys_of, ordered};
+use quipu_store::{Frame, Rope, keys_of};
 
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, OpenFile};
@@ -107,7 +107,7 @@ impl FileWal {
     pub(crate) fn unwritten_keys(&self) -> BTreeSet<Vec<u8>> {
         let written = self.disk.written();
         let frames = self.recent.iter().filter(|cached| cached.next > written);
-        ordered::collect(frames.flat_map(|cached| keys_of(&cached.frame.bytes).0))
+        frames.flat_map(|cached| keys_of(&cached.frame.bytes).0).collect()
     }
 
     pub(crate) fn drop_before(&mut self, until: u64) {

@@ -3,8 +3,6 @@
 use std::fmt::Write as _;
 use std::io;
 
-use quipu_store::ordered;
-
 use super::{File, Files, read_all, replace};
 
 /// The first line of that file.
@@ -99,7 +97,7 @@ impl Manifest {
         let names = files.list()?;
         let of = |kind: &str| {
             let mut positions: Vec<u64> = names.iter().filter_map(|name| position(name, kind)).collect();
-            ordered::sort(&mut positions);
+            positions.sort_unstable();
             positions
         };
         Ok(Self { snapshot: of("copy").pop(), segments: of("log"), ..Self::default() })

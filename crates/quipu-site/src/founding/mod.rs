@@ -54,8 +54,7 @@ struct Answers {
 impl Founding {
     /// Creates the state. `is_empty` is false if the data directory has any changes.
     pub(crate) fn new(settings: &Settings, is_empty: bool) -> Self {
-        let sites: BTreeMap<_, _> =
-            quipu_store::ordered::collect(settings.peers.iter().map(|peer| (peer.clone(), None)));
+        let sites: BTreeMap<_, _> = settings.peers.iter().map(|peer| (peer.clone(), None)).collect();
         // A single other address may be a load balancer, which sometimes leads back to this site.
         let is_template = sites.len() > 1 || sites.contains_key(&settings.address);
         if !is_template || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Store, Wanted, ordered, with_places};
+use quipu_store::{Store, Wanted, with_places};
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
@@ -121,7 +121,7 @@ impl Blocked {
     /// Returns the first ticket for each thing that clients want of a key.
     pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, Wanted)> {
         let kinds = self.keys.get(name).into_iter().flatten();
-        ordered::collect(kinds.filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone()))))
+        kinds.filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone()))).collect()
     }
 
     /// Returns the first ticket of the clients that want this of a key.
@@ -133,7 +133,7 @@ impl Blocked {
         let tickets = self.keys.get(name).into_iter().flat_map(BTreeMap::values).flatten();
         let mut all: Vec<_> =
             tickets.filter_map(|ticket| Some((*ticket, self.task(*ticket)?.units()?))).collect();
-        ordered::sort(&mut all);
+        all.sort_unstable();
         Buyers { all, newest: self.last }
     }
 

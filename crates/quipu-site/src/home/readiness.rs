@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Forced, Store, ordered};
+use quipu_store::{Forced, Store};
 
 use super::routing::{self, CommandCall, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now};
@@ -277,7 +277,7 @@ impl Readiness {
             }
             if peers.is_reachable(site, store) { HomeState::Up } else { HomeState::Unreachable }
         };
-        ordered::collect(home_sites(store).map(|site| (site, state(site))))
+        home_sites(store).map(|site| (site, state(site))).collect()
     }
 
     /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count:

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{ChainReport, Store, ordered};
+use quipu_store::{ChainReport, Store};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, Replica, members};
@@ -82,7 +82,7 @@ impl Absence {
             }
         };
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
-        Self { since: ordered::collect(absent.map(|name| (name, since(name)))), until }
+        Self { since: absent.map(|name| (name, since(name))).collect(), until }
     }
 
     /// Returns the time since which these members can have received nothing from any site, and the time that

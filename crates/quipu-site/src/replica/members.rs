@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, ordered};
+use quipu_store::{ELECTED, HOMES, MODES, Mode, Store};
 
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
@@ -18,7 +18,7 @@ const ELECTS: &[u8] = b"\0elects";
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pairs = store.reserved_pairs().map(|(name, address)| (text(name), text(&address)));
-    ordered::collect(pairs.filter(|(name, _)| !name.is_empty() && !name.starts_with('\0')))
+    pairs.filter(|(name, _)| !name.is_empty() && !name.starts_with('\0')).collect()
 }
 
 pub(crate) fn names(store: &Store) -> Vec<NodeName> {

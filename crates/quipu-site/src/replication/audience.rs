@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
-use quipu_store::{fits, ordered};
+use quipu_store::fits;
 use serde_bytes::Bytes;
 
 use crate::protocol::{BARRIERS, EXTENDED_MESSAGES, Effect, Message, TopicKind};
@@ -78,7 +78,7 @@ impl Audience {
         let kinds = TopicKind::ALL.into_iter().filter(|kind| site.knows(*kind));
         let topics =
             kinds.flat_map(|kind| self.here.names(kind).map(move |name| ((kind, name.to_vec()), true)));
-        site.unsent = ordered::collect(topics);
+        site.unsent = topics.collect();
         self.sites.insert(name, site);
     }
 
@@ -149,7 +149,7 @@ impl Audience {
     /// Returns the topics with subscribers here, and those at linked sites for which `includes` is true.
     pub(crate) fn topics(&self, kind: TopicKind, includes: &dyn Fn(&[u8]) -> bool) -> BTreeSet<&[u8]> {
         let remote = self.linked().flat_map(|counts| counts.names(kind)).filter(|name| includes(name));
-        ordered::collect(self.here.names(kind).chain(remote))
+        self.here.names(kind).chain(remote).collect()
     }
 
     fn linked(&self) -> impl Iterator<Item = &SubscriberCounts> {

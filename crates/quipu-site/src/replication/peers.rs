@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{ChainReport, Cursor, ELECTED, Frame, Store, ordered};
+use quipu_store::{ChainReport, Cursor, ELECTED, Frame, Store};
 use serde_bytes::Bytes;
 
 use super::audience::Audience;
@@ -449,8 +449,7 @@ impl Peer {
 
     pub(crate) fn note_absent(&mut self, time: u64, members: &[(&str, u64)]) {
         if self.absent.0 <= time {
-            self.absent =
-                (time, ordered::collect(members.iter().map(|(name, since)| (NodeName::new(name), *since))));
+            self.absent = (time, members.iter().map(|(name, since)| (NodeName::new(name), *since)).collect());
         }
     }
 

@@ -10,7 +10,6 @@ use quipu_crdt::{Dot as WireDot, Lattice, NodeName, ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
 
 use super::times::Times;
-use crate::ordered;
 
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
@@ -142,7 +141,7 @@ impl History {
     /// Restores the history from a snapshot. Returns `None` if the snapshot is invalid.
     pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
         snapshot.times = times;
-        snapshot.index = ordered::collect(snapshot.ids.iter().copied().zip(0..));
+        snapshot.index = snapshot.ids.iter().copied().zip(0..).collect();
         let count = snapshot.ids.len();
         let sound = snapshot.index.len() == count
             && count < usize::from(Incarnation::MAX)
@@ -337,7 +336,7 @@ impl History {
         }
         let clock = |by: Incarnation| self.clock(by);
         let mut sites: BTreeMap<NodeName, Vec<Incarnation>> =
-            ordered::collect(others.iter().map(|name| (*name, Vec::new())));
+            others.iter().map(|name| (*name, Vec::new())).collect();
         for (incarnation, id) in (0..).zip(&self.ids) {
             if sites.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
                 sites.entry(id.node).or_default().push(incarnation);

@@ -3,7 +3,7 @@
 //! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
 //! - `times.rs`: the times at which changes were made, and special times of expiries.
 //!
-//! Imports: `ordered`.
+//! Imports: nothing.
 
 mod incarnations;
 mod times;

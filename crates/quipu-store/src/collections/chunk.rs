@@ -19,7 +19,6 @@ use serde_bytes::Bytes;
 
 use crate::buffer::SharedBytes;
 use crate::causal::{Dot, Incarnation};
-use crate::ordered;
 use crate::varint::{read, write};
 
 /// The position of an element with one value, as nearly all are.
@@ -232,7 +231,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 
 impl<S: SimplePosition> Element<'static, S> {
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
-        ordered::sort(&mut writes);
+        writes.sort();
         let visible = writes.pop()?;
         Some(Self::of_general(&GeneralElement { at, visible, others: writes }))
     }

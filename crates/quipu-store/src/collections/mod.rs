@@ -8,7 +8,7 @@
 //! - `order.rs`: the order of a large sorted set.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 //!
-//! Imports: `buffer`, `causal`, `ordered`, `varint`.
+//! Imports: `buffer`, `causal`, `varint`.
 
 pub(crate) mod block;
 mod cells;

@@ -119,6 +119,6 @@ pub fn write_help<'a>(
 ) {
     let names = specs.filter_map(|spec| container.subcommand_name(spec)).filter(|name| *name != "help");
     let mut lines: Vec<String> = names.map(str::to_ascii_uppercase).collect();
-    crate::ordered::sort(&mut lines);
+    lines.sort();
     container.write_forms(lines.iter().map(String::as_str), out);
 }

@@ -14,7 +14,6 @@ use serde_bytes::Bytes;
 
 use super::object::{Env, Object};
 use crate::causal::{Author, Dot, History, Incarnation, NEVER};
-use crate::ordered;
 use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
 
 /// Hidden values of a key.
@@ -74,7 +73,7 @@ impl Object {
         if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
             // A clock was set back, so a hidden value comes after one that stays.
             let marks = self.expiries.marks_after(until);
-            return (until, ordered::collect(marks.map(|mark| (mark.incarnation(), mark.number()))));
+            return (until, marks.map(|mark| (mark.incarnation(), mark.number())).collect());
         }
         (NEVER, bounds)
     }

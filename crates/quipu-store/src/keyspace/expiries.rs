@@ -18,7 +18,6 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation, NEVER};
-use crate::ordered;
 use crate::types::string::value::clock;
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
@@ -160,14 +159,14 @@ impl Expiries {
         let mut kept: Vec<_> = first.into_iter().chain(last).chain((passed > 0).then_some(passed)).collect();
         let mut before = 0;
         let mut set: Vec<_> = self.0.iter().filter(is_set).map(|expiry| expiry.until).collect();
-        ordered::sort(&mut set);
+        set.sort_unstable();
         for until in set {
             if !kept.contains(&until) && has(before..until) {
                 kept.push(until);
             }
             before = until;
         }
-        ordered::sort(&mut kept);
+        kept.sort_unstable();
         kept.dedup();
         kept
     }
@@ -180,7 +179,7 @@ impl Expiries {
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
         self.marks().for_each(|mark| marks.push((mark.dot, mark.since)));
-        ordered::sort(&mut marks);
+        marks.sort();
         for at in 1..marks.len() {
             if marks[at].0.incarnation() == marks[at - 1].0.incarnation() {
                 marks[at].1 = marks[at].1.max(marks[at - 1].1);

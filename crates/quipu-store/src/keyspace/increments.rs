@@ -11,7 +11,6 @@ use super::{Keyspace, NEVER, PREFETCHED};
 use crate::causal::{Author, Dot, History};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
-use crate::ordered;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
 use crate::types::{Change, Target};
 
@@ -57,7 +56,7 @@ impl Keyspace {
         let Some(short) = self.table.at_mut(cell) else { return false };
         let Some(Content::Counter(partials)) = self.contents.get(short) else { return false };
         let mut partials: SmallVec<[PackedSum; 4]> = partials.iter().copied().chain([partial]).collect();
-        ordered::sort_by_key(&mut partials, PackedSum::incarnation);
+        partials.sort_by_key(PackedSum::incarnation);
         let new = self.contents.insert_partials(&partials);
         self.contents.free(std::mem::replace(short, new));
         true

@@ -6,7 +6,7 @@
 //! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 //!
-//! Imports: `causal`, `collections`, `database`, `frame`, `number`, `ordered`, `types`.
+//! Imports: `causal`, `collections`, `database`, `frame`, `number`, `types`.
 
 mod content;
 mod expired;

@@ -10,7 +10,6 @@ use quipu_crdt::ReplicaId;
 
 use crate::causal::History;
 use crate::frame::{Frame, Header, Parsed};
-use crate::ordered;
 use crate::types::Change;
 
 /// Maximum number of bytes of frames that a store remembers.
@@ -94,7 +93,7 @@ impl Recent {
         let frames = self.frames.iter().filter_map(|frame| Parsed::parse(&frame.bytes).ok());
         let patches =
             frames.flat_map(|frame| frame.changes).filter(|change| matches!(change, Change::Patch { .. }));
-        ordered::collect(patches.map(|patch| patch.key().to_vec()))
+        patches.map(|patch| patch.key().to_vec()).collect()
     }
 
     /// Adds a frame of this site, unless no other site could flush.

@@ -18,7 +18,7 @@
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
 //! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`,
-//! `ordered`, `protocol`, `types`.
+//! `protocol`, `types`.
 
 mod answers;
 pub(crate) mod chain;

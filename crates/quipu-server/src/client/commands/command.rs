@@ -40,7 +40,7 @@ pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) -> Re
 /// Replies with a map that has each known command once.
 pub(super) fn docs(_: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
     let mut specs: Vec<_> = chosen(names).into_iter().flatten().collect();
-    quipu_store::ordered::sort_by_key(&mut specs, |spec| spec.id);
+    specs.sort_by_key(|spec| spec.id);
     specs.dedup_by_key(|spec| spec.id);
     Ok(docs::document(specs))
 }

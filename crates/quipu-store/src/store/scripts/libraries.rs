@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::flags::ScriptFlags;
 use super::{Hash, hash};
-use crate::ordered;
 
 /// The fields of the reserved key that have libraries begin with this.
 pub(crate) const LIBRARY_FIELD: &[u8] = b"\0function ";
@@ -40,7 +39,7 @@ pub struct Libraries {
 impl Libraries {
     /// Reads the fields of the reserved key that begin with [`LIBRARY_FIELD`].
     pub(super) fn read(mut fields: Vec<(Vec<u8>, Vec<u8>)>) -> Self {
-        ordered::sort(&mut fields);
+        fields.sort();
         let mut libraries = Self::default();
         for (field, value) in fields {
             if let Ok(name) = std::str::from_utf8(&field[LIBRARY_FIELD.len()..])

@@ -6,7 +6,6 @@ use quipu_crdt::dynamic::AnyState;
 use super::recent::RecentDeltas;
 use super::writes::{join_state, refusal};
 use super::{Generations, encode_for_readers};
-use crate::ordered;
 use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 
@@ -97,7 +96,7 @@ type Creation = (ReplicaId, u64);
 fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
     let dots = store.part(key)?.into_iter().flat_map(Generations::creations);
     let mut creations: Vec<_> = dots.map(|dot| store.history.wire_id(dot)).collect();
-    ordered::sort(&mut creations);
+    creations.sort();
     Ok(creations)
 }
 

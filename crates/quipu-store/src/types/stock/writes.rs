@@ -6,7 +6,6 @@ use super::{DIGITS, Stock, StockFields, StockShare, beginning_of, name_of, share
 use crate::causal::interval;
 use crate::format::GENERATIONS;
 use crate::number::{Number, parse_integer};
-use crate::ordered;
 use crate::protocol::{ErrorReply, Result};
 use crate::store::Store;
 use crate::types::hash::commands::{increment_field, pairs};
@@ -18,7 +17,7 @@ const MAX_WAIT: u64 = 20_000;
 /// Returns a stock. Without the key there is nothing left.
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     let StockFields { valid, removed, .. } = shares(store, name)?;
-    let others = ordered::collect(other_sites(store).map(|site| (site, 0)));
+    let others = other_sites(store).map(|site| (site, 0)).collect();
     let mut stock = Stock { here: 0, others, lost: removed.max(0) };
     for StockShare { site, directory, count, .. } in valid {
         let owner = store.directories.owner_of(&site, directory);
@@ -151,7 +150,7 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
             valid.push(share_of(field, parse_integer(&value).unwrap_or(0)).ok_or(ErrorReply::WRONG_TYPE)?);
         }
     }
-    ordered::sort(&mut generations);
+    generations.sort();
     // A generation begins only where there are no older shares, so these remain of a stock that was removed.
     let is_removed = |share: &mut StockShare| {
         !(generations.contains(&share.generation) || generations.is_empty() && share.generation.is_empty())

@@ -17,7 +17,6 @@ use super::pending::PendingList;
 use super::{Stream, first_write};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Container, Element};
-use crate::ordered;
 
 /// Most entries that a group's place advances with another site's delivery, besides those delivered.
 const STEPS: usize = 16;
@@ -205,7 +204,7 @@ impl Group {
             (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
         }
         let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((history.find(*id)?, *last)));
-        let numbers: BTreeMap<Incarnation, u64> = ordered::collect(numbers);
+        let numbers: BTreeMap<Incarnation, u64> = numbers.collect();
         for incarnation in (0..=Incarnation::MAX).take(history.all_known().len()) {
             let is_own = incarnation == author.dot.incarnation();
             let seen = if is_own { author.dot.number() } else { author.seen_of(incarnation) };

@@ -31,7 +31,6 @@ use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
 use crate::causal::{Author, Dot, History};
 use crate::collections::{Container, Element, Sequence, SimplePosition, Write};
-use crate::ordered;
 use crate::varint::{take, write};
 use authors::Authors;
 use groups::{GroupChange, Groups};
@@ -181,7 +180,7 @@ impl Stream {
         }
         let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
             entry.values().map(|(_, content)| self.names.unpack(content)).collect();
-        ordered::sort(&mut contents);
+        contents.sort();
         contents.dedup();
         let first = contents.pop().unwrap_or_default();
         let texts = if contents.is_empty() { first } else { [contents.concat(), first].concat() };

@@ -13,7 +13,6 @@ use super::id::{Arrival, Id};
 use super::pending::PendingList;
 use crate::causal::{Dot, History, Sides};
 use crate::collections::{Container, ENTRIES, LARGE, Sequence, Write};
-use crate::ordered;
 
 /// A part of a stream in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
@@ -234,7 +233,7 @@ impl Container for Stream {
         let is_new = |write: &Write<'_>| !sides.ours.has(write.dot);
         let new = other.entries.elements(0).filter(|entry| entry.writes().any(|write| is_new(&write)));
         let mut new: Vec<_> = new.map(|entry| (other.arrival_of(entry.position()), entry)).collect();
-        ordered::sort_by_key(&mut new, |(place, _)| *place);
+        new.sort_by_key(|(place, _)| *place);
         for (_, entry) in new {
             for write in entry.writes().filter(is_new) {
                 self.add(entry.position(), &other.names.unpack(write.value), write.dot, self.arrived + 1);

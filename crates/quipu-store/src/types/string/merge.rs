@@ -2,7 +2,6 @@
 
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::causal::{Dot, Known, Sides};
-use crate::ordered;
 use crate::types::{is_behind, overlap};
 
 impl Scalar {
@@ -65,9 +64,9 @@ impl Scalar {
                 all.bits.get_or_insert_default().join(*bits);
             }
         }
-        ordered::sort_by_key(&mut all.writes, |write| write.dot);
+        all.writes.sort_by_key(|write| write.dot);
         all.writes.dedup_by_key(|write| write.dot);
-        ordered::sort_by_key(&mut all.folded, |folded| folded.last);
+        all.folded.sort_by_key(|folded| folded.last);
         all.folded.dedup_by_key(|folded| folded.last);
         sort(&mut all.increments);
         all.increments.dedup_by(|later, one| {

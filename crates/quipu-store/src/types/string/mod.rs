@@ -50,7 +50,6 @@ use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::partial_sum::{PackedSum, PartialSum};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::number::Number;
-use crate::ordered;
 pub(crate) use bits::{Bits, Digit, Text, mark};
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
@@ -493,7 +492,7 @@ impl Scalar {
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present().collect();
-        ordered::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(history)));
+        writes.sort_by_key(|write| std::cmp::Reverse(write.rank(history)));
         let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
         latest.into_iter().map(|write| self.visible_on(write)).collect()
     }
@@ -619,5 +618,5 @@ impl<'a> Visible<'a> {
 
 /// Sorts the entries by incarnation, and those of one incarnation by age.
 fn sort(increments: &mut [Increments]) {
-    ordered::sort_by_key(increments, |sum| (sum.last.incarnation(), sum.first));
+    increments.sort_by_key(|sum| (sum.last.incarnation(), sum.first));
 }

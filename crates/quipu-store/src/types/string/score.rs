@@ -8,7 +8,6 @@ use super::packed::{self, decode};
 use super::value::{ScalarWrite, Value};
 use crate::causal::Dot;
 use crate::number::Number;
-use crate::ordered;
 
 /// The effect of a written score on concurrent ones. They are applied in clock order, as in one Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -81,7 +80,7 @@ impl Scalar {
         }
         let mut writes: SmallVec<[_; 2]> =
             self.writes().map(|write| (write.at, write.value.bytes())).collect();
-        ordered::sort(&mut writes);
+        writes.sort();
         let writes = writes.into_iter().map(|(_, bytes)| Written::from_bytes(bytes));
         let written = writes.reduce(|earlier, Written { rule, score }| {
             let score = match rule {

@@ -5,7 +5,6 @@ use std::ops::Range;
 use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
-use crate::ordered;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::{Store, races};
 use crate::types::Kind;
@@ -282,10 +281,10 @@ pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     string_text(store, args[0])?;
     let mut replies = vec![None; fields.len()];
     let mut order: Vec<_> = fields.iter().enumerate().collect();
-    ordered::sort_by_key(&mut order, |(_, field)| field.bits.start);
+    order.sort_by_key(|(_, field)| field.bits.start);
     for near in order.chunk_by_mut(|(_, one), (_, next)| next.bits.start / 8 - one.bits.start / 8 <= MAX_GAP)
     {
-        ordered::sort_by_key(near, |(index, _)| *index);
+        near.sort_by_key(|(index, _)| *index);
         run_fields(store, args[0], near, &mut replies)?;
     }
     reply(out, replies)

@@ -6,7 +6,6 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{keep_scores, owned};
-use crate::ordered;
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
     write_entries,
@@ -139,7 +138,7 @@ fn combine<'a>(
     let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
     if operation != Operation::Difference {
         // The smallest first, as in Redis: the order of additions can change the last digit.
-        ordered::sort_by_key(&mut sources, |(source, _)| source.len());
+        sources.sort_by_key(|(source, _)| source.len());
     }
     let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
     let weighted = |(source, weight): (Operand<'a>, f64)| {
