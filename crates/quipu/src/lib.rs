@@ -12,16 +12,19 @@
 //! ```
 //!
 //! # Code map
-//! - `commands/`: one file per subcommand. `test_flags.rs`, `node_flags.rs`: shared flags.
+//! - `commands/`: one file per subcommand. `test_flags.rs`, `node_flags.rs`, `server_flags.rs`: shared flags.
+//! - `server.rs`, `server/`: everything that needs the default feature `server`. `without_server.rs` replaces them in a
+//!   build without it.
 //! - `exit.rs`: exit codes. `interrupt.rs`: Ctrl-C. `terminal.rs`: colour and progress. `browser.rs`: opens pages.
-//!   `memory.rs`: the allocator. `version.rs`: the text of `--version`.
+//!   `version.rs`: the text of `--version`.
 
 mod browser;
 mod commands;
 mod exit;
 mod interrupt;
-mod memory;
 mod node_flags;
+#[cfg_attr(not(feature = "server"), path = "without_server.rs")]
+mod server;
 mod server_flags;
 mod terminal;
 mod test_flags;

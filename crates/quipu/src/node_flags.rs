@@ -13,6 +13,7 @@ use quipu_node::Overlay;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Remedy, Settings};
 
 use crate::exit::Exit;
+use crate::server;
 
 /// A parser for the names of nodes. The help shows a summary of each.
 pub(crate) fn node_parser() -> impl TypedValueParser<Value = BuiltIn> {
@@ -109,8 +110,12 @@ impl SettingFlags {
         settings
     }
 
-    /// Checks that the node has the part that `--without` names.
+    /// Checks that the node is in this build, and has the part that `--without` names.
     pub(crate) fn check(&self, kind: BuiltIn) -> Result<(), Exit> {
+        if [NodeKind::Store, NodeKind::StoreSet].map(BuiltIn::from).contains(&kind) {
+            server::require(&format!("--node {kind}"))?;
+        }
+
         let Some(part) = self.without.filter(|part| !kind.remedies().contains(part)) else { return Ok(()) };
         let parts: Vec<_> = kind.remedies().iter().map(|part| part.name()).collect();
         let parts = if parts.is_empty() { "none".to_owned() } else { parts.join(", ") };

@@ -5,10 +5,9 @@ use quipu_harness::cause::judge;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{NemesisKind, Options, Run, ScriptedFault};
 use quipu_harness::report::store::RunFolder;
-use quipu_harness::world::servers::{Address, ServerConfig, ServerError, ServerWorld, Start, serves};
 
-use crate::commands::run_in_real_time;
 use crate::exit::Exit;
+use crate::server::{Address, check_workload, run_test};
 use crate::test_flags::Stock;
 
 /// The servers of a test.
@@ -53,10 +52,9 @@ impl ServerFlags {
 
     /// Refuses options that do not work with servers.
     pub(crate) fn check(&self, options: &Options) -> Result<(), Exit> {
+        check_workload(options.workload)?;
+
         let refuse = |problem: String| Err(Exit::usage(problem));
-        if !serves(options.workload) {
-            return refuse(format!("--workload: Redis has no commands for {}", options.workload));
-        }
         if options.loss > 0.0 || options.duplicate > 0.0 {
             return refuse("--loss and --duplicate do not work with servers, which use TCP".into());
         }
@@ -115,22 +113,8 @@ impl ServerFlags {
 
     /// Runs a test of servers.
     pub(crate) fn run(&self, options: &Options, folder: &RunFolder) -> Result<(Run, Checked), Exit> {
-        let config = match &self.start {
-            Some(command) => {
-                let start = Start {
-                    command: command.clone(),
-                    logs: folder.node_logs(),
-                    folders: folder.node_files(),
-                };
-                ServerConfig::Start(start, options.node_count)
-            }
-            None => ServerConfig::Running(self.redis.clone()),
-        };
-        let mut world = ServerWorld::start(config, options).map_err(|error| match error {
-            ServerError::NotReady { .. } => Exit::crash(error),
-            _ => Exit::usage(error),
-        })?;
-        let mut run = run_in_real_time(options, &mut world)?;
+        let mut run = run_test(self.start.as_deref(), &self.redis, options, folder)?;
+
         // Causes are derived from messages between nodes, which this trace does not have.
         let trace = std::mem::take(&mut run.trace);
         let checked = judge(options, &run);

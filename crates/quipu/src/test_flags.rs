@@ -194,7 +194,8 @@ pub(crate) fn availability(text: &str) -> Result<f64, String> {
     }
 }
 
-/// The arguments as a shell command, quoted where necessary.
+/// The arguments as a shell command, quoted where necessary. `$QUIPU_COMMAND` replaces the program's name: the alias
+/// `cargo quipu` sets it, because that build is not on the `PATH`.
 pub(crate) fn as_typed(words: &[String]) -> String {
     let plain = |c: char| c.is_alphanumeric() || "-_./,:=+@%".contains(c);
     let typed = words.iter().map(|word| {
@@ -204,7 +205,12 @@ pub(crate) fn as_typed(words: &[String]) -> String {
             format!("'{}'", word.replace('\'', r"'\''"))
         }
     });
-    typed.collect::<Vec<_>>().join(" ")
+    let command = typed.collect::<Vec<_>>().join(" ");
+
+    match (std::env::var("QUIPU_COMMAND"), command.strip_prefix("quipu ")) {
+        (Ok(program), Some(arguments)) => format!("{program} {arguments}"),
+        _ => command,
+    }
 }
 
 /// The command-line arguments for these options, without those that equal the defaults of `stock`.

@@ -8,7 +8,7 @@ mod label;
 pub mod lockstep;
 #[cfg(not(target_family = "wasm"))]
 pub mod process;
-#[cfg(not(target_family = "wasm"))]
+#[cfg(all(feature = "servers", not(target_family = "wasm")))]
 pub mod servers;
 mod simulated;
 

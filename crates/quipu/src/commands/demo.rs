@@ -1,11 +1,5 @@
 //! `quipu demo`: tests every workload with its built-in node. `quipu demo --sites`: three servers to play with.
 
-mod folder;
-mod page;
-mod sites;
-mod state;
-mod story;
-
 use std::sync::Arc;
 
 use clap::Args;
@@ -18,6 +12,7 @@ use quipu_node::nodes::{BuiltIn, Settings};
 use super::test::run_in_virtual_time;
 use crate::exit::Exit;
 use crate::interrupt;
+use crate::server::show_dashboard;
 use crate::terminal::{Paint, present, say};
 
 /// Test every built-in node, or try three replicas in the browser.
@@ -56,7 +51,7 @@ Exit codes: 0 all valid, 1 one is invalid, 2 one is unknown, 130 interrupted.";
 
 impl DemoCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        if self.sites { page::show(self.port, !self.no_open) } else { self.test() }
+        if self.sites { show_dashboard(self.port, !self.no_open) } else { self.test() }
     }
 
     fn test(self) -> Result<u8, Exit> {

@@ -1,28 +1,20 @@
-//! One file per subcommand.
+//! One file per subcommand. The server's subcommands are in `server/`.
 
 mod analyze;
-mod backup;
 mod challenge;
 mod compare;
-mod connection;
 mod demo;
-mod doctor;
 mod explore;
-mod import;
 mod learn;
 mod node;
 mod overview;
 mod rates;
-mod repair;
 mod replay;
 mod report;
 mod retell;
 mod search;
 mod search_rows;
-mod serve;
-mod sites;
 mod test;
-mod token;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -32,7 +24,9 @@ use clap::{Parser, Subcommand};
 use quipu_harness::text_file;
 
 use crate::exit::Exit;
+use crate::server;
 use crate::version::version;
+#[cfg(feature = "server")]
 pub(crate) use test::run_in_real_time;
 
 /// CRDTs in Rust: a distributed systems course, a Maelstrom-compatible test harness, and an active-active
@@ -49,16 +43,16 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 #[expect(missing_docs, reason = "a comment here would replace the help text of the command's own type")]
 pub enum Command {
-    Serve(Box<serve::ServeCommand>),
-    Members(sites::MembersCommand),
-    Doctor(doctor::DoctorCommand),
-    Forget(sites::ForgetCommand),
-    Home(sites::HomeCommand),
-    Move(sites::MoveCommand),
-    Backup(backup::BackupCommand),
-    Import(import::ImportCommand),
-    Repair(repair::RepairCommand),
-    Token(token::TokenCommand),
+    Serve(Box<server::ServeCommand>),
+    Members(server::MembersCommand),
+    Doctor(server::DoctorCommand),
+    Forget(server::ForgetCommand),
+    Home(server::HomeCommand),
+    Move(server::MoveCommand),
+    Backup(server::BackupCommand),
+    Import(server::ImportCommand),
+    Repair(server::RepairCommand),
+    Token(server::TokenCommand),
     Test(Box<test::TestCommand>),
     Challenge(Box<challenge::ChallengeCommand>),
     Demo(demo::DemoCommand),
@@ -75,7 +69,7 @@ pub enum Command {
 impl Cli {
     /// Returns the arguments of this process. Flags that are spelled as for `redis-server` are respelled.
     pub fn arguments() -> Vec<OsString> {
-        serve::respell(std::env::args_os().collect())
+        server::respell(std::env::args_os().collect())
     }
 
     /// Runs the command. Returns its exit code, or the reason why there is no verdict.

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use quipu_server::{Mode, RaceKind};
 
-use crate::commands::connection::Access;
-use crate::commands::sites::election::Election;
 use crate::exit::Exit;
+use crate::server::connection::Access;
+use crate::server::sites::election::Election;
 use crate::terminal::present;
 
 /// The time within which a site must answer all questions.

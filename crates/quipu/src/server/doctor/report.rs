@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::survey::{SiteStatus, Survey};
-use crate::commands::sites::election::Election;
+use crate::server::sites::election::Election;
 use crate::terminal::{Paint, text_width};
 
 /// The importance of a finding.

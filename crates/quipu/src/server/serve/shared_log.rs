@@ -9,8 +9,8 @@ use quipu_server::{SharedLog, size};
 use super::help::REPLICATION;
 use super::values::YesNo;
 use super::{Given, first, value};
-use crate::commands::connection::Unechoed;
 use crate::exit::Exit;
+use crate::server::connection::Unechoed;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct LogFlags {

@@ -30,7 +30,7 @@ use quipu_server::{
 
 use super::connection::{Unechoed, refuse_url};
 use crate::exit::Exit;
-use crate::memory::{allocated, spawn_purger};
+use crate::server::memory::{allocated, spawn_purger};
 use crate::terminal::say;
 use failover::FailoverFlags;
 use help::{EXAMPLES, LIMITS, LOGGING, NETWORK, REPLICATION, RESTORING, SECURITY, STORAGE};

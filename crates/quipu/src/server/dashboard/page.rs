@@ -25,11 +25,11 @@ use crate::terminal::{complain, say};
 
 /// The page: one file without other resources.
 const PAGE: &str = concat!(
-    include_str!("page.html"),
+    include_str!("../../commands/demo/page.html"),
     "<style>\n",
-    include_str!("page.css"),
+    include_str!("../../commands/demo/page.css"),
     "</style>\n<script type=\"module\">\n",
-    include_str!("page.js"),
+    include_str!("../../commands/demo/page.js"),
     "</script>\n"
 );
 
@@ -42,7 +42,7 @@ const MORE_PORTS: u16 = 20;
 const SITES: usize = super::state::NAMES.len();
 
 /// Starts the sites and serves the page until Ctrl-C.
-pub(super) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
+pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
     let listener = listen(port)?;
     let port = listener.local_addr().map_err(Exit::crash)?.port();
     let folder = Folder::new()

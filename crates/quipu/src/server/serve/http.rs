@@ -8,7 +8,7 @@ use quipu_server::{Http, MIN_TOKEN_SECRET};
 
 use super::help::{NETWORK, SECURITY};
 use super::{Given, first, first_list, value, values};
-use crate::commands::connection::Unechoed;
+use crate::server::connection::Unechoed;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct HttpFlags {

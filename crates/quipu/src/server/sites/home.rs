@@ -8,8 +8,8 @@ use quipu_server::{Mode, Preset, prefix_of, presets};
 use serde_json::json;
 
 use super::election::{Election, elections, wait_for_elections};
-use crate::commands::connection::Access;
 use crate::exit::Exit;
+use crate::server::connection::Access;
 use crate::terminal::{complain, say};
 
 const EXAMPLES: &str = "\

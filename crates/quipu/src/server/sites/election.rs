@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::commands::connection::Access;
 use crate::exit::Exit;
+use crate::server::connection::Access;
 use crate::terminal::present;
 
 /// The longest time for which a command waits for the voters.
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One site's view of the election in one range of keys, or in all keys.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::commands) struct Election {
+pub(in crate::server) struct Election {
     /// The number of the range, if the keys are sharded.
     range: Option<u16>,
     pub(super) leader: Option<String>,
@@ -28,7 +28,7 @@ pub(in crate::commands) struct Election {
 
 impl Election {
     /// Reads the elections in the fields of `INFO`: one, or one for each range. A fixed home has none.
-    pub(in crate::commands) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
+    pub(in crate::server) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
         let of_range = |(name, line): &(&str, &str)| {
             let range = name.strip_prefix("home_range")?.parse().ok()?;
             let parts: Vec<_> = line.split(',').filter_map(|part| part.split_once('=')).collect();
@@ -73,7 +73,7 @@ impl Election {
     }
 
     /// Returns one line with the leader, the term and the voters.
-    pub(in crate::commands) fn text(&self) -> String {
+    pub(in crate::server) fn text(&self) -> String {
         let range = self.range.map(|range| format!("range {range}: ")).unwrap_or_default();
         let voter = |name: &String| {
             if self.witnesses.contains(name) { format!("{name} (witness)") } else { name.clone() }
@@ -83,7 +83,7 @@ impl Election {
         format!("{range}{leader} leads in term {}; voters: {voters}", self.term)
     }
 
-    pub(in crate::commands) fn json(&self) -> Value {
+    pub(in crate::server) fn json(&self) -> Value {
         let Self { range, leader, term, voters, witnesses } = self;
         json!({ "range": range, "leader": leader, "term": term, "voters": voters, "witnesses": witnesses })
     }

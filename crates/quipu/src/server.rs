@@ -1,0 +1,40 @@
+//! The parts of the command line that need the feature `server`: its commands, the dashboard, tests of
+//! Redis-compatible servers, and the allocator.
+//!
+//! The rest of the crate uses only the items of this file. `without_server.rs` has a stand-in for each.
+
+mod backup;
+mod connection;
+mod dashboard;
+mod doctor;
+mod import;
+mod memory;
+mod repair;
+mod serve;
+mod sites;
+mod testing;
+mod token;
+
+pub(crate) use backup::BackupCommand;
+pub(crate) use dashboard::show as show_dashboard;
+pub(crate) use doctor::DoctorCommand;
+pub(crate) use import::ImportCommand;
+pub(crate) use quipu_harness::world::servers::Address;
+pub(crate) use repair::RepairCommand;
+pub(crate) use serve::{ServeCommand, respell};
+pub(crate) use sites::{ForgetCommand, HomeCommand, MembersCommand, MoveCommand};
+pub(crate) use testing::{check_workload, run_test};
+pub(crate) use token::TokenCommand;
+
+use crate::exit::Exit;
+
+/// Returns the server's part of `--version`.
+pub(crate) fn version() -> String {
+    format!("storage format {}", quipu_server::FORMAT)
+}
+
+/// Checks that this build has the server, which `_usage` needs.
+#[expect(clippy::unnecessary_wraps, reason = "the stand-in fails")]
+pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! `quipu test --redis` and `--start`: runs a workload against Redis-compatible servers.
+
+use quipu_harness::history::{Options, Run, Workload};
+use quipu_harness::report::store::RunFolder;
+use quipu_harness::world::servers::{Address, ServerConfig, ServerError, ServerWorld, Start, serves};
+
+use crate::commands::run_in_real_time;
+use crate::exit::Exit;
+
+/// Refuses a workload that has no Redis commands.
+pub(crate) fn check_workload(workload: Workload) -> Result<(), Exit> {
+    if !serves(workload) {
+        return Err(Exit::usage(format!("--workload: Redis has no commands for {workload}")));
+    }
+    Ok(())
+}
+
+/// Tests the servers that the shell command `start` starts, or else the `running` ones.
+pub(crate) fn run_test(
+    start: Option<&str>,
+    running: &[Address],
+    options: &Options,
+    folder: &RunFolder,
+) -> Result<Run, Exit> {
+    let config = match start {
+        Some(command) => {
+            let start =
+                Start { command: command.to_owned(), logs: folder.node_logs(), folders: folder.node_files() };
+            ServerConfig::Start(start, options.node_count)
+        }
+        None => ServerConfig::Running(running.to_vec()),
+    };
+
+    let mut world = ServerWorld::start(config, options).map_err(|error| match error {
+        ServerError::NotReady { .. } => Exit::crash(error),
+        _ => Exit::usage(error),
+    })?;
+    run_in_real_time(options, &mut world)
+}

@@ -1,0 +1,81 @@
+//! Stand-ins for the items of `server.rs`, in a build without the feature `server`. Each use of the server is a usage
+//! error that names the command that installs it.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::Args;
+use quipu_harness::history::{Options, Run, Workload};
+use quipu_harness::report::store::RunFolder;
+
+use crate::exit::Exit;
+
+const INSTALL: &str = "cargo install --locked --path crates/quipu";
+
+/// Defines subcommands that accept any arguments, `--help` included, and then fail.
+macro_rules! stand_ins {
+    ($($command:ident: $name:literal, $summary:literal;)*) => {$(
+        #[derive(Args, Debug)]
+        #[command(about = concat!($summary, " (not in this build)"), after_help = explanation(concat!("quipu ", $name)))]
+        #[command(disable_help_flag = true)]
+        pub struct $command {
+            #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
+            arguments: Vec<OsString>,
+        }
+
+        impl $command {
+            #[expect(clippy::unused_self, reason = "the real command has this signature")]
+            pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+                Err(missing(concat!("quipu ", $name)))
+            }
+        }
+    )*};
+}
+
+stand_ins! {
+    ServeCommand: "serve", "Run a Redis-compatible server";
+    ImportCommand: "import", "Import RDB or AOF files";
+    BackupCommand: "backup", "Back up a data directory";
+    RepairCommand: "repair", "Recover a damaged data directory";
+    TokenCommand: "token", "Sign a token for HTTP clients";
+    MembersCommand: "members", "List the sites of a cluster";
+    DoctorCommand: "doctor", "Find races, faults and unsafe settings";
+    ForgetCommand: "forget", "Remove a site from the cluster";
+    HomeCommand: "home", "Show, move or elect the home";
+    MoveCommand: "move", "Move a range to another server";
+}
+
+/// The value of `--redis`, unparsed.
+pub(crate) type Address = String;
+
+pub(crate) fn version() -> String {
+    "without the server".to_owned()
+}
+
+pub(crate) fn require(usage: &str) -> Result<(), Exit> {
+    Err(missing(usage))
+}
+
+pub(crate) const fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
+    arguments
+}
+
+pub(crate) fn show_dashboard(_port: Option<u16>, _opens: bool) -> Result<u8, Exit> {
+    Err(missing("quipu demo --sites"))
+}
+
+pub(crate) fn check_workload(_workload: Workload) -> Result<(), Exit> {
+    Err(missing("quipu test --redis/--start"))
+}
+
+pub(crate) fn run_test(_: Option<&str>, _: &[Address], _: &Options, _: &RunFolder) -> Result<Run, Exit> {
+    Err(missing("quipu test --redis/--start"))
+}
+
+fn missing(usage: &str) -> Exit {
+    Exit::usage(explanation(usage))
+}
+
+fn explanation(usage: &str) -> String {
+    format!("`{usage}` needs the server, which is not in this build; install it with: {INSTALL}")
+}
