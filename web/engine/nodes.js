@@ -130,7 +130,12 @@ export class Nodes {
       reply: (request, body) => {
         this.replies.add(body.type);
         if (!isReplyOfCounter(body) || !module.replyNumber(node, request, body.value)) {
-          module.reply(node, request, JSON.stringify(body));
+          try {
+            module.reply(node, request, JSON.stringify(body));
+          } catch (error) {
+            // A stack has ten frames. Those of the module can push the learner's line out of it.
+            throw error.name === "Error" ? new Error(error.message) : error;
+          }
         }
       },
       ask: (service, body) => {
