@@ -16,7 +16,7 @@ const installsBuildTools = isOwnProject && !["pack", "publish", "link"].includes
 const isBuilt = existsSync(`${directory}/dist/text/cjs/module.js`);
 
 if (!isBuilt && !installsBuildTools) {
-  console.error(`quipu-crdt is not built. Build it, which needs Rust, and then repeat this command:
+  console.error(`quipu-crdt is not built. Build it, which needs Rust but runs no tests, and then repeat this command:
 
     cd "${dirname(directory)}" && cargo xtask npm
 

@@ -10,13 +10,14 @@ import { isDeepStrictEqual, promisify } from "node:util";
 import { connect } from "quipu-crdt/client";
 import { sign } from "quipu-crdt/token";
 import { PASSWORD, TOKEN_SECRET, listen } from "../../../examples/launcher/site.js";
+import { program } from "../programs.js";
 
 export const tokenFor = (grant = { write: ["*"] }) => sign(TOKEN_SECRET, grant);
 
 /** Runs `redis-cli` at a site, and returns its output. */
 export async function redis(site, ...command) {
   const env = { ...process.env, REDISCLI_AUTH: PASSWORD };
-  const { stdout } = await promisify(execFile)("redis-cli", ["-p", site.port, ...command], {
+  const { stdout } = await promisify(execFile)(program("redis-cli"), ["-p", site.port, ...command], {
     env,
     timeout: 30_000,
   });
