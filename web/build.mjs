@@ -11,6 +11,7 @@ import { deflateSync, gunzipSync, gzipSync, inflateSync } from "node:zlib";
 
 import { build } from "esbuild";
 
+import { inputsMark } from "./inputs.mjs";
 import { postersOf, simulatorOf } from "./posters.mjs";
 import { firstScene } from "./site/outline.mjs";
 import { readLessons, readTasks } from "./site/tasks.mjs";
@@ -55,14 +56,15 @@ const element = (text, attributes = "") => `<script${attributes}>${text.replaceA
 const COMMITTED = path("../crates/quipu/src/commands/learn/course.html.z");
 
 /**
- * Returns the simulator's module, compressed in base64, and the script of its workers. If the module is not built, both come
- * from the committed page, so that the site can be changed without a compiler for WebAssembly.
+ * Returns the simulator's module, compressed in base64, and the script of its workers. If the module is not built, a preview
+ * takes both from the committed page, so that the site can be changed without a compiler for WebAssembly.
  */
-async function simulator(minify) {
+async function simulator(minify, isPreview) {
   if (existsSync(path("module"))) {
     const module = gzipSync(readFileSync(path("module/quipu_web_bg.wasm")), { level: 9 }).toString("base64");
     return { module, worker: (await bundle("engine/worker.js", { minify })).script };
   }
+  if (!isPreview) throw new Error("The simulator is not built in web/module. Build it with: cargo xtask web");
   console.error("The simulator is that of the committed page. `cargo xtask web` builds it anew.");
   const page = inflateSync(readFileSync(COMMITTED)).toString();
   const part = (id) => page.match(new RegExp(`<script id="${id}"[^>]*>([^]*?)</script>`))[1];
@@ -78,8 +80,8 @@ async function course(simulator) {
 }
 
 /** Returns the course as one HTML document. */
-export async function page({ minify }) {
-  const { module, worker } = await simulator(minify);
+export async function page({ minify, isPreview = false }) {
+  const { module, worker } = await simulator(minify, isPreview);
   const running = simulatorOf(worker, gunzipSync(Buffer.from(module, "base64")));
   const data = await course(running);
   running.stop();
@@ -92,7 +94,7 @@ export async function page({ minify }) {
   // A function as replacement, because `$&` and the like have a meaning in a text.
   return readFileSync(path("site/index.html"), "utf8")
     // By this mark, `quipu learn` recognizes its own page.
-    .replace("<!doctype html>", "<!doctype html>\n<!-- quipu learn -->")
+    .replace("<!doctype html>", `<!doctype html>\n<!-- quipu learn -->${isPreview ? "" : `\n${inputsMark()}`}`)
     .replace("<!-- style -->", () => `<style>${style}</style>`)
     .replace("<!-- script -->", () => scripts.join(""));
 }
@@ -101,7 +103,7 @@ function serve(port) {
   const answer = async (request, response) => {
     if (request.url !== "/") return response.writeHead(404).end();
     try {
-      response.setHeader("content-type", "text/html").end(await page({ minify: false }));
+      response.setHeader("content-type", "text/html").end(await page({ minify: false, isPreview: true }));
     } catch (error) {
       response.writeHead(500).end(String(error));
     }
@@ -113,7 +115,7 @@ if (process.argv[1] === path("build.mjs")) {
   if (process.argv.includes("--serve")) {
     serve(8000);
   } else {
-    const html = await page({ minify: true });
+    const html = await page({ minify: true, isPreview: !process.argv[2] && !existsSync(path("module")) });
     mkdirSync(path("dist"), { recursive: true });
     writeFileSync(path("dist/index.html"), html);
     if (process.argv[2]) writeFileSync(process.argv[2], deflateSync(html, { level: 9 }));

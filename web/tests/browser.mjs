@@ -2,27 +2,21 @@
 // The course in Chromium, for tests that go through it as a learner does.
 
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import { chromium } from "playwright-core";
 
+import { chromiumPath } from "../../npm/tests/programs.js";
 import { page as build } from "../build.mjs";
 
 /** @typedef {import("playwright-core").Page} Page */
 
-const NAMES = ["chromium", "chromium-browser", "google-chrome"];
-const executablePath = (process.env.PATH ?? "").split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name))).find(existsSync);
-
-/** Options of tests that need a browser. */
-export const options = { skip: executablePath ? false : "there is no Chromium on the PATH", timeout: 3_600_000 };
-
-/** Starts a browser, if there is one. */
+/** Starts Chromium. */
 export async function launch() {
-  if (!executablePath) return null;
-  const browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
+  const browser = await chromium.launch({ executablePath: chromiumPath(), args: ["--no-sandbox"] });
   return {
     /** A reader with an empty browser. Errors of the page end the test. */
     async reader(/** @type {import("playwright-core").BrowserContextOptions} */ settings = {}) {
@@ -39,10 +33,10 @@ export async function launch() {
 
 /** Writes the page into a new folder and starts a browser. */
 export async function start() {
+  const html = await build({ minify: true });
   const browser = await launch();
-  if (!browser) return null;
   const folder = mkdtempSync(join(tmpdir(), "quipu-site-"));
-  writeFileSync(join(folder, "index.html"), await build({ minify: true }));
+  writeFileSync(join(folder, "index.html"), html);
   return {
     folder,
     address: pathToFileURL(join(folder, "index.html")).href,

@@ -1,17 +1,27 @@
-// Checks that the course in `quipu learn` was built from these sources: its simulator behaves like the program itself.
+// Checks that the committed page, which `quipu learn` embeds, is up to date:
+// - It was built from the current sources in web/. `../inputs.mjs` lists them.
+// - Its simulator gives the same results as the program `QUIPU` in a few runs. The simulator's Rust sources are checked only in
+//   this way, because its bytes differ between compilers.
 //
-// `cargo xtask test course` runs it. It needs Node alone, and neither packages nor a browser.
+// `node tests/committed.mjs [FILE]` checks that page, or one from `node build.mjs FILE`. It needs neither packages nor a browser.
 
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { gunzipSync } from "node:zlib";
+import { gunzipSync, inflateSync } from "node:zlib";
 
-import { compare, inFolder, run } from "./native.mjs";
+import { inputsMark } from "../inputs.mjs";
+import { compare, quipu } from "./native.mjs";
 
-const page = await inFolder((folder) => {
-  run(["learn", "--html", folder]);
-  return readFileSync(join(folder, "index.html"), "utf8");
-});
+const COMMITTED = new URL("../../crates/quipu/src/commands/learn/course.html.z", import.meta.url);
+const CURE = "Build it with `cargo xtask web`, and commit course.html.z.";
+
+const page = inflateSync(readFileSync(process.argv[2] ?? COMMITTED)).toString();
+if (!page.includes(inputsMark())) {
+  console.error(`The committed course was not built from the current sources in web/. ${CURE}`);
+  process.exit(1);
+}
+// A missing program is not a fault of the page.
+quipu();
+
 const part = (id) => page.match(new RegExp(`<script id="${id}"[^>]*>([^]*?)</script>`))[1];
 
 // The worker's script, with this process in place of a browser's worker.
@@ -26,8 +36,8 @@ const test = (...args) => new Promise((resolve, reject) => {
 });
 
 try {
-  console.log(`the course in the browser gives the same results as this program in ${await compare(test)} runs`);
+  console.log(`the committed course has the current sources, and the results of the program in ${await compare(test)} runs`);
 } catch (error) {
-  console.error(`${error.message}\nThe course in the browser is older than the program. Build it with: cargo xtask web`);
+  console.error(`${error.message}\nThe simulator of the committed course differs from the program. ${CURE}`);
   process.exitCode = 1;
 }

@@ -6,30 +6,27 @@
 import assert from "node:assert/strict";
 import { execSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 
-import { barriers, launch, options } from "./browser.mjs";
+import { program } from "../../npm/tests/programs.js";
+import { barriers, launch } from "./browser.mjs";
 import { quipu } from "./native.mjs";
 
 /** @typedef {import("./browser.mjs").Page} Page */
 
-const settings = { ...options, skip: options.skip || (!quipu && "the program `quipu` is not built") };
-const hasClient = (process.env.PATH ?? "").split(delimiter).some((folder) => existsSync(join(folder, "redis-cli")));
-
 /** @type {import("node:child_process").ChildProcess} */
 let demo;
-/** @type {NonNullable<Awaited<ReturnType<typeof launch>>>} */
+/** @type {Awaited<ReturnType<typeof launch>>} */
 let browser;
 let address = "";
 
 before(async () => {
-  const started = await launch();
-  if (!started || !quipu) return;
-  browser = started;
-  demo = spawn(quipu, ["demo", "--sites", "--no-open", "--port", "0"], { stdio: ["ignore", "pipe", "inherit"] });
+  program("redis-cli");
+  browser = await launch();
+  demo = spawn(quipu(), ["demo", "--sites", "--no-open", "--port", "0"], { stdio: ["ignore", "pipe", "inherit"] });
+  process.on("exit", () => demo.kill("SIGINT"));
   const [line] = await once(createInterface(/** @type {import("node:stream").Readable} */ (demo.stdout)), "line");
   address = line.match(/http:\S+/)[0];
 });
@@ -51,7 +48,7 @@ const press = (page, name) => page.getByRole("button", { name, exact: true }).cl
  */
 const shows = (page, likes) => page.waitForFunction((likes) => [...document.querySelectorAll("#likes .number")].map((number) => number.textContent).join() === likes, likes.join());
 
-test("sites that are cut off from each other count, and agree when the links are healed", settings, async () => {
+test("sites that are cut off from each other count, and agree when the links are healed", async () => {
   const page = await browser.reader({ viewport: { width: 1240, height: 900 }, deviceScaleFactor: 1.5, bypassCSP: true });
   await page.goto(address);
   await press(page, "Cut Tokyo off");
@@ -62,8 +59,7 @@ test("sites that are cut off from each other count, and agree when the links are
   // A command of the page does the same in a terminal.
   const command = await page.locator("#likes code").innerText();
   assert.match(command, /^redis-cli -p \d+ INCR likes$/);
-  if (hasClient) execSync(command);
-  else await press(page, "Like in Tokyo");
+  execSync(command);
   await shows(page, [3, 3, 3]);
   await press(page, "Add apples in Tokyo");
   await press(page, "Like in Tokyo");
@@ -78,7 +74,7 @@ test("sites that are cut off from each other count, and agree when the links are
   await page.context().close();
 });
 
-test("a lock and lamps are refused in plain words while their site cannot be reached, and a stopped site comes back", settings, async () => {
+test("a lock and lamps are refused in plain words while their site cannot be reached, and a stopped site comes back", async () => {
   const page = await browser.reader({ bypassCSP: true });
   await page.goto(address);
   await press(page, "Take the lock in Tokyo");
@@ -103,7 +99,7 @@ test("a lock and lamps are refused in plain words while their site cannot be rea
   await page.context().close();
 });
 
-test("a page that nobody sees receives nothing, and shows the present state later", settings, async () => {
+test("a page that nobody sees receives nothing, and shows the present state later", async () => {
   const [hidden, other] = [await browser.reader(), await browser.reader()];
   await Promise.all([hidden, other].map((page) => page.goto(address)));
   const likes = (/** @type {Page} */ page) => page.locator("#likes .number").first().innerText();
@@ -124,7 +120,7 @@ test("a page that nobody sees receives nothing, and shows the present state late
   await Promise.all([hidden, other].map((page) => page.context().close()));
 });
 
-test("a lock and its fencing token survive when the home is killed", settings, async () => {
+test("a lock and its fencing token survive when the home is killed", async () => {
   const page = await browser.reader({ bypassCSP: true });
   await page.goto(address);
   const home = await page.locator(".node.home strong").innerText();
@@ -149,7 +145,7 @@ test("a lock and its fencing token survive when the home is killed", settings, a
   await page.context().close();
 });
 
-test("with all sites stopped, none decides about the lock", settings, async () => {
+test("with all sites stopped, none decides about the lock", async () => {
   const page = await browser.reader();
   await page.goto(address);
   for (const site of ["Paris", "Tokyo", "Oslo"]) await press(page, `Stop the server in ${site}`);

@@ -1,5 +1,5 @@
 // @ts-check
-// The reasons why a node misses a task, and the techniques that its praise may name. `verdicts.test.mjs` has the verdicts.
+// The reasons why a node misses a task, and the techniques that its praise may name. `full/verdicts.test.mjs` has the verdicts.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,6 +1,6 @@
 // The engine's calls in Node, without workers.
 
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import { loadPyodide } from "pyodide";
@@ -15,6 +15,7 @@ async function load(entry) {
   return import(`data:text/javascript;base64,${Buffer.from(script).toString("base64")}`);
 }
 
+if (!existsSync(path("../module"))) throw new Error("The simulator is not built in web/module. Build it with: cargo xtask web");
 const simulator = await load("engine/simulator.js");
 simulator.load(readFileSync(path("../module/quipu_web_bg.wasm")));
 

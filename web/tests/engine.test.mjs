@@ -5,9 +5,10 @@ import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
+import { program as installed } from "../../npm/tests/programs.js";
 import { readTasks } from "../site/tasks.mjs";
 import { calls, download, startPython } from "./engine.mjs";
-import { compare, inFolder, quipu, run } from "./native.mjs";
+import { compare, inFolder, run } from "./native.mjs";
 
 const javascript = (source) => ({ language: "javascript", source });
 const python = (source) => ({ language: "python", source });
@@ -115,28 +116,6 @@ test("the last persisted value is there after a crash", async () => {
   assert.deepEqual(states.at(-1).state, { sum: 2 });
 });
 
-for (const task of readTasks()) {
-  test(`${task.name}: the start fails in its first run, and the solution passes, in both languages`, async () => {
-    const first = { seed: 0, ...task.options };
-    for (const { replace } of task.variants ?? [{}]) {
-      const start = javascript(replace ? task.start.javascript.replace(...replace) : task.start.javascript);
-      const run = await calls.test(start, first);
-      assert.deepEqual([run.problem, run.valid, run.refused], [null, false, []]);
-      const shortest = await calls.shrink(start, first);
-      assert.ok(shortest.story.some(({ guilty }) => guilty), "no line of the shortest story is marked");
-      assert.match(shortest.page, /^<!doctype html>/i);
-    }
-    // Python is slower, so it runs one seed. `verdicts.test.mjs` runs many of the solution in JavaScript.
-    await startPython();
-    for (const { python: replace } of task.variants ?? [{}]) {
-      const run = await calls.test(python(replace ? task.start.python.replace(...replace) : task.start.python), first);
-      assert.deepEqual([run.problem, run.valid], [null, false]);
-    }
-    const solved = await calls.explore(python(task.solution.python), first, 1);
-    assert.deepEqual(solved, { done: 1, failed: 0, firstFailure: null, problem: null });
-  });
-}
-
 test("the errors of stores that nobody catches are told with their line", async () => {
   const source = `async function node(event, cx) {
   if (event.type === "read") cx.reply(event, { type: "read_ok", value: 0 });
@@ -242,11 +221,10 @@ test("mistakes in Python have their line", async () => {
   }
 });
 
-const native = { skip: quipu ? false : "the program `quipu` is not built" };
+test("built-in nodes give the same results and pages as `quipu test`", () => compare(calls.test));
 
-test("built-in nodes give the same results and pages as `quipu test`", native, () => compare(calls.test));
-
-test("downloaded programs pass `quipu test --bin`", native, () => inFolder(async (folder) => {
+test("downloaded programs pass `quipu test --bin`", () => inFolder(async (folder) => {
+  installed("python3");
   const tasks = readTasks().filter(({ name }) => ["compare-and-swap", "gossip"].includes(name));
   assert.equal(tasks.length, 2);
   for (const { name, solution, options } of tasks) {

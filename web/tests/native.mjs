@@ -4,17 +4,23 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The program `quipu`, or null if it is not built. */
-export const quipu = [process.env.QUIPU, fileURLToPath(new URL("../../target/debug/quipu", import.meta.url))]
-  .find((file) => file && existsSync(file)) ?? null;
+/**
+ * Returns the path of the program `quipu`. Throws if it is not built.
+ * @returns {string}
+ */
+export function quipu() {
+  const path = resolve(process.env.QUIPU ?? fileURLToPath(new URL("../../target/debug/quipu", import.meta.url)));
+  if (!existsSync(path)) throw new Error(`${path} is missing: run \`cargo build\`, or set QUIPU to the path of the program`);
+  return path;
+}
 
 /** Runs `quipu` and returns what it prints. Exit code 1 means an invalid run. */
 export function run(words) {
   try {
-    return execFileSync(quipu, words, { encoding: "utf8" });
+    return execFileSync(quipu(), words, { encoding: "utf8", timeout: 300_000, killSignal: "SIGKILL" });
   } catch (error) {
     if (error.status === 1) return error.stdout;
     throw error;

@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 import { chromium } from "playwright-core";
 
+import { chromiumPath } from "../../npm/tests/programs.js";
 import { bundle, page as build, stdio } from "../build.mjs";
 
-const executablePath = process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium")).find(existsSync);
 const pyodide = fileURLToPath(new URL("../node_modules/pyodide/", import.meta.url));
 const types = { js: "text/javascript", mjs: "text/javascript", wasm: "application/wasm", json: "application/json" };
 
@@ -22,7 +22,7 @@ async function serve() {
   const { script } = await bundle(entry, { plugins: [stdio], globalName: "quipu" });
   const parts = html.match(/<script id="(module|worker)"[^]*?<\/script>/g).join("");
   const server = createServer(({ url }, response) => {
-    if (url === "/") return response.setHeader("content-type", "text/html").end(`<!doctype html>${parts}<script>${script}</script>`);
+    if (url === "/") return response.setHeader("content-type", "text/html").end(`<!doctype html><meta charset="utf-8">${parts}<script>${script}</script>`);
     const file = join(pyodide, url.replace("/pyodide/", ""));
     if (!existsSync(file)) return response.writeHead(404).end();
     response.setHeader("content-type", types[file.split(".").at(-1)] ?? "application/octet-stream").end(readFileSync(file));
@@ -33,6 +33,7 @@ async function serve() {
 
 /** Calls a function in a page that has the engine. */
 async function inPage(call, argument) {
+  const executablePath = chromiumPath();
   const server = await serve();
   const browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
   try {
@@ -45,10 +46,9 @@ async function inPage(call, argument) {
   }
 }
 
-const skip = executablePath ? false : "there is no Chromium on the PATH";
 const OPTIONS = { workload: "g-counter", timeLimit: 1, seed: 1 };
 
-test("a node in Python passes in the browser", { skip }, async () => {
+test("a node in Python passes in the browser", async () => {
   const source = readFileSync(new URL("../tasks/one-per-node/solution.py", import.meta.url), "utf8");
   const report = await inPage(async ([source, options]) => {
     const engine = await globalThis.quipu.createEngine();
@@ -57,7 +57,7 @@ test("a node in Python passes in the browser", { skip }, async () => {
   assert.deepEqual([report.problem, report.valid], [null, true]);
 });
 
-test("a page survives nodes that allocate without end", { skip }, async () => {
+test("a page survives nodes that allocate without end", async () => {
   const leaks = ["for (;;) all.push(new Array(1e6).fill(0));", "all.push(Array.from({ length: 1e6 }, () => ({}))); cx.after(1, 'more');"];
   const problems = await inPage(async ([leaks, options]) => {
     const engine = await globalThis.quipu.createEngine();

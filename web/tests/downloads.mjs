@@ -2,21 +2,20 @@
 
 import assert from "node:assert/strict";
 import { exec } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
+import { program } from "../../npm/tests/programs.js";
 import { EXAMPLES, command } from "../site/options.js";
 import { readTasks } from "../site/tasks.mjs";
 import { download } from "./engine.mjs";
 import { inFolder, quipu } from "./native.mjs";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const env = { ...process.env, PATH: [quipu && dirname(quipu), process.env.PATH].join(delimiter) };
+const env = { ...process.env };
 const shell = (text, cwd) => promisify(exec)(text, { cwd, env, maxBuffer: 2 ** 26 });
-const isInstalled = (program) => process.env.PATH.split(delimiter).some((folder) => existsSync(join(folder, program)));
 
 /** Builds a solution with the first command of the page. Returns the second one, which works in `folder`. */
 async function build(task, language, folder) {
@@ -37,18 +36,25 @@ async function build(task, language, folder) {
   } finally {
     rmSync(place);
   }
-  const program = run.split(" ").at(-1);
-  mkdirSync(dirname(join(folder, program)), { recursive: true });
-  copyFileSync(join(root, program), join(folder, program));
+  const built = run.split(" ").at(-1);
+  mkdirSync(dirname(join(folder, built)), { recursive: true });
+  copyFileSync(join(root, built), join(folder, built));
   return run;
 }
 
 /** Runs this many tests at once. They mostly wait. */
 const AT_ONCE = 4;
 
-for (const [language, compiler] of [["go", "go"], ["rust", "cargo"]]) {
-  const missing = quipu ? !isInstalled(compiler) && compiler : "quipu";
-  test(`solutions in ${language} pass \`quipu test\``, { skip: missing && `there is no program \`${missing}\`` }, () => inFolder(async (parent) => {
+/**
+ * Builds the solution of each task, and runs it with the command of the page.
+ * @param {"go" | "rust"} language
+ */
+export function checkSolutions(language) {
+  program(language === "go" ? "go" : "cargo");
+  return inFolder(async (parent) => {
+    // The commands call the program by its name.
+    symlinkSync(quipu(), join(parent, "quipu"));
+    env.PATH = [parent, process.env.PATH].join(delimiter);
     const jobs = [];
     for (const task of readTasks().filter(({ sameSolution }) => !sameSolution)) {
       const folder = join(parent, task.name);
@@ -57,10 +63,10 @@ for (const [language, compiler] of [["go", "go"], ["rust", "cargo"]]) {
     }
     const work = async () => {
       for (let job = jobs.pop(); job; job = jobs.pop()) {
-        const { stdout } = await shell(job.run, job.folder).catch((error) => error);
-        assert.match(stdout, /Everything looks good/, job.name);
+        const { stdout, stderr } = await shell(job.run, job.folder).catch((error) => error);
+        assert.match(stdout, /Everything looks good/, `${job.name}:\n${stdout}${stderr}`);
       }
     };
     await Promise.all(Array.from({ length: AT_ONCE }, work));
-  }));
+  });
 }

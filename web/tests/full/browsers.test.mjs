@@ -1,19 +1,20 @@
-// The way of a learner through the course, in each browser whose driver is installed: geckodriver, chromedriver.
+// The way of a learner through the course, in Firefox with geckodriver and in Chromium with chromedriver.
 //
 // Drivers speak WebDriver, which is JSON over HTTP. So this test needs no package for them.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 
-import { page as build } from "../build.mjs";
-import { readTasks } from "../site/tasks.mjs";
-import { inFolder } from "./native.mjs";
+import { program } from "../../../npm/tests/programs.js";
+import { page as build } from "../../build.mjs";
+import { readTasks } from "../../site/tasks.mjs";
+import { inFolder } from "../native.mjs";
 
 const BROWSERS = {
   geckodriver: { browserName: "firefox", "moz:firefoxOptions": { args: ["-headless"] } },
@@ -39,6 +40,7 @@ async function withBrowser(driver, capabilities, action) {
     });
   });
   const child = spawn(driver, [`--port=${port}`], { stdio: "ignore" });
+  process.on("exit", () => child.kill());
   const ask = async (method, path, body) => {
     const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, body: body && JSON.stringify(body), headers: { "content-type": "application/json" } });
     const { value } = await response.json();
@@ -126,8 +128,9 @@ async function learn({ visit, reload, evaluate }, address) {
 }
 
 for (const [driver, capabilities] of Object.entries(BROWSERS)) {
-  const isInstalled = process.env.PATH.split(delimiter).some((folder) => existsSync(join(folder, driver)));
-  test(`a learner's way in ${capabilities.browserName}`, { skip: !isInstalled && `there is no ${driver}` }, () => inFolder(async (folder) => {
+  test(`a learner's way in ${capabilities.browserName}`, () => inFolder(async (folder) => {
+    program(driver);
+    if (driver === "geckodriver") program("firefox", "firefox-esr");
     writeFileSync(join(folder, "index.html"), await build({ minify: true }));
     await withBrowser(driver, capabilities, (browser) => learn(browser, pathToFileURL(join(folder, "index.html")).href));
   }));

@@ -6,12 +6,12 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, before, test } from "node:test";
 
-import { readLessons, readTasks } from "../site/tasks.mjs";
-import { barriers, open, options, paste, run, start } from "./browser.mjs";
+import { readLessons, readTasks } from "../../site/tasks.mjs";
+import { barriers, open, paste, run, start } from "../browser.mjs";
 
-/** @type {NonNullable<Awaited<ReturnType<typeof start>>>} */
+/** @type {Awaited<ReturnType<typeof start>>} */
 let course;
-/** @type {import("./browser.mjs").Page} */
+/** @type {import("../browser.mjs").Page} */
 let page;
 /** @type {import("node:http").Server} */
 let server;
@@ -20,9 +20,7 @@ const asked = [];
 let origin = "";
 
 before(async () => {
-  const started = await start();
-  if (!started) return;
-  course = started;
+  course = await start();
   server = createServer((request, response) => {
     asked.push(request.url);
     response.setHeader("content-type", "text/html").end(request.url === "/" ? readFileSync(`${course.folder}/index.html`) : "");
@@ -59,7 +57,7 @@ const BROKEN = `function node(event, cx) {
 }
 `;
 
-test("a link shows the same failing run, and keeps the reader's own code", options, async () => {
+test("a link shows the same failing run, and keeps the reader's own code", async () => {
   await open(page, "task/one-per-node", "G-Counter: one count per node");
   await paste(page, BROKEN);
   await run(page, "Run");
@@ -82,14 +80,14 @@ test("a link shows the same failing run, and keeps the reader's own code", optio
   await other.context().close();
 });
 
-test("a damaged link says so", options, async () => {
+test("a damaged link says so", async () => {
   const link = await page.evaluate(() => location.href);
   await page.goto(`${link.slice(0, -40)}`);
   await page.getByRole("alert").filter({ hasText: "damaged" }).waitFor();
   await page.locator("h1", { hasText: "G-Counter: one count per node" }).waitFor();
 });
 
-test("a sandbox link holds what was done in it", options, async () => {
+test("a sandbox link holds what was done in it", async () => {
   await open(page, "sandbox", "Sandbox");
   await page.getByRole("combobox", { name: "Nodes", exact: true }).selectOption("2");
   await page.getByRole("slider", { name: "Time" }).fill("1500");
@@ -102,7 +100,7 @@ test("a sandbox link holds what was done in it", options, async () => {
   await other.context().close();
 });
 
-test("an open sheet fits on every screen", options, async () => {
+test("an open sheet fits on every screen", async () => {
   for (const width of [1440, 1024, 700, 390]) {
     const reader = await course.reader({ viewport: { width, height: 800 } });
     await reader.goto(`${origin}#/sandbox`);
@@ -113,7 +111,7 @@ test("an open sheet fits on every screen", options, async () => {
   }
 });
 
-test("code cannot reach the network", options, async () => {
+test("code cannot reach the network", async () => {
   const before = asked.length;
   const refused = await page.evaluate(async (origin) => {
     const script = `
@@ -132,7 +130,7 @@ const PAGES = ["", "sandbox", "mistakes", "questions", "comparison", "terms", "f
   ...readTasks().map(({ name }) => `task/${name}`)];
 
 for (const path of [...PAGES, ...LESSONS]) {
-  test(`axe finds no barrier on the page "${path}", in light and dark, and it is not wider than its screen`, options, async () => {
+  test(`axe finds no barrier on the page "${path}", in light and dark, and it is not wider than its screen`, async () => {
     const reader = await course.reader({ bypassCSP: true });
     await reader.goto(`${origin}#/${path}`);
     await reader.locator("h1").waitFor({ state: "attached" });
@@ -144,7 +142,7 @@ for (const path of [...PAGES, ...LESSONS]) {
   });
 }
 
-test("the course works without its solutions", options, async () => {
+test("the course works without its solutions", async () => {
   const whole = readFileSync(`${course.folder}/index.html`, "utf8");
   const [before, data, rest] = whole.split(/(?<=<script id="tasks" type="application\/json">)([^<]*)/);
   const all = JSON.parse(data);

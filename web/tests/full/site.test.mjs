@@ -4,20 +4,17 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
-import { prepare } from "../site/cluster/trace.js";
-import { PARTS } from "../site/outline.mjs";
-import { readLessons, readTasks } from "../site/tasks.mjs";
-import { attempts } from "./attempts.mjs";
-import { open, options, paste, run, start } from "./browser.mjs";
+import { readTasks } from "../../site/tasks.mjs";
+import { attempts } from "../attempts.mjs";
+import { open, paste, run, start } from "../browser.mjs";
 
-/** @type {import("./browser.mjs").Page} */
+/** @type {import("../browser.mjs").Page} */
 let page;
 /** @type {Awaited<ReturnType<typeof start>>} */
 let course;
 
 before(async () => {
   course = await start();
-  if (!course) return;
   page = await course.reader();
   await page.goto(course.address);
 });
@@ -29,36 +26,8 @@ const task = (/** @type {string} */ name) => {
   return found;
 };
 
-test("the course and `quipu learn` have one order, and one name for each thing", () => {
-  const lessons = readLessons();
-  const [tasks, items] = [readTasks(), PARTS.flatMap(({ items }) => items)];
-  const titles = items.map((item) => (tasks.find(({ name }) => name === item) ?? lessons.find(({ name }) => name === item))?.title);
-  assert.deepEqual(titles.filter((title, at) => titles.indexOf(title) !== at), [], "two pages with one title");
-  const own = items.filter((item) => lessons.some(({ name }) => name === item)).map((item) => lessons.findIndex(({ name }) => name === item));
-  assert.deepEqual(own, [...own].sort((a, b) => a - b), "the order of the lessons");
-  for (const { name, title, part } of lessons) {
-    const same = tasks.find((task) => task.slug === name);
-    if (same) assert.equal(same.title, title);
-    if (same && same.part !== "mistakes") assert.equal(same.part, part);
-    assert.ok(tasks.every((task) => task.title !== title || task === same), `${title} has two names`);
-    assert.ok(items.includes(name) || tasks.some((task) => task.lessons?.includes(name)), `${name} has no place`);
-  }
-});
-
-test("only a program that takes the maximum is said to do so", () => {
-  const add = { at: 0, node: "n0", request: { type: "add", delta: 1 } };
-  const message = { from: "n0", to: "n1", sent: 1, arrived: 2, kind: "peer", body: { type: "changed", sum: 2 } };
-  const states = [{ node: "n1", at: 0, state: { sum: 1 } }, { node: "n1", at: 2, state: { sum: 2 } }];
-  const words = (/** @type {string} */ source) => {
-    const { events } = prepare({ messages: [message], states, replies: [], problem: null }, { nodeCount: 2, until: 10, actions: [add] }, { source });
-    return /** @type {any} */ (events.at(-1)).words[1].text;
-  };
-  assert.equal(words("s.sum = Math.max(s.sum, event.sum);"), "max(1, 2) = 2");
-  assert.equal(words("s.sum = event.sum;"), "1 and 2 give 2");
-});
-
 for (const { name, title, variants, solution } of readTasks()) {
-  test(`${name}: the start fails, and the solution passes every run`, options, async () => {
+  test(`${name}: the start fails, and the solution passes every run`, async () => {
     await open(page, `task/${name}`, title);
     for (const variant of variants ?? [{ title: "Start over" }]) {
       await page.getByRole("button", { name: variant.title, exact: true }).click();
@@ -72,7 +41,7 @@ for (const { name, title, variants, solution } of readTasks()) {
   });
 }
 
-test("the former name of a task leads to it and to its lesson", options, async () => {
+test("the former name of a task leads to it and to its lesson", async () => {
   const { title } = task("three-laws");
   await open(page, "task/three-laws", title);
   assert.match(page.url(), /#\/task\/laws$/);
@@ -86,9 +55,9 @@ const WRONG_STEPS = {
   "mv-register": /n\d sends n\d/, "local-reads": /asks n\d: add/,
 };
 
-test("the step that loses the update is marked, and a phone shows it in the picture", options, async () => {
-  const phone = await /** @type {NonNullable<typeof course>} */ (course).reader({ viewport: { width: 390, height: 844 } });
-  await phone.goto(course?.address ?? "");
+test("the step that loses the update is marked, and a phone shows it in the picture", async () => {
+  const phone = await course.reader({ viewport: { width: 390, height: 844 } });
+  await phone.goto(course.address);
   for (const [name, step] of Object.entries(WRONG_STEPS)) {
     await open(phone, `task/${name}`, task(name).title);
     await run(phone, "Run");
@@ -99,7 +68,7 @@ test("the step that loses the update is marked, and a phone shows it in the pict
   await phone.context().close();
 });
 
-test("the scene of each counter goes wrong, but not with the solution", options, async () => {
+test("the scene of each counter goes wrong, but not with the solution", async () => {
   for (const { name, title, options, cluster } of readTasks()) {
     if (!options.workload.endsWith("counter") || cluster.program) continue;
     await open(page, `task/${name}`, title);
@@ -110,7 +79,7 @@ test("the scene of each counter goes wrong, but not with the solution", options,
   }
 });
 
-test("progress and code are there after a reload, and in another browser", options, async () => {
+test("progress and code are there after a reload, and in another browser", async () => {
   const { name, title, solution } = task("one-per-node");
   await open(page, `task/${name}`, title);
   await paste(page, solution.javascript);
@@ -121,7 +90,7 @@ test("progress and code are there after a reload, and in another browser", optio
   await page.locator(".pendant li.solved", { hasText: title }).waitFor();
 
   const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: "Export progress" }).click()]);
-  const other = await /** @type {NonNullable<typeof course>} */ (course).reader();
+  const other = await course.reader();
   await other.goto(page.url());
   await other.locator("input[type=file]").setInputFiles({ name: "package.json", mimeType: "application/json", buffer: Buffer.from('{"name": "other"}') });
   await other.getByText("not a progress file").waitFor();
@@ -132,7 +101,7 @@ test("progress and code are there after a reload, and in another browser", optio
   await other.context().close();
 });
 
-test("a task about laws is not solved by a merge that breaks one", options, async () => {
+test("a task about laws is not solved by a merge that breaks one", async () => {
   const { name, title } = task("implement");
   const oneSided = attempts.find(({ does }) => does === "merges the entries of one side only");
   await open(page, `task/${name}`, title);
@@ -142,7 +111,7 @@ test("a task about laws is not solved by a merge that breaks one", options, asyn
   assert.equal(await page.locator(".solved-panel").count(), 0);
 });
 
-test("a link can be cut, also in the past, and the timeline can be dragged", options, async () => {
+test("a link can be cut, also in the past, and the timeline can be dragged", async () => {
   await open(page, "sandbox", "Sandbox");
   const seek = (/** @type {number} */ time) => page.getByRole("slider", { name: "Time" }).fill(String(time));
   const shows = (/** @type {string} */ counts) => page.waitForFunction((counts) => {
@@ -167,7 +136,7 @@ test("a link can be cut, also in the past, and the timeline can be dragged", opt
   assert.equal(await page.getByRole("button", { name: "+1 at n1" }).isDisabled(), true);
 });
 
-test("a node can be cut off from the store, and its failed add does not count", options, async () => {
+test("a node can be cut off from the store, and its failed add does not count", async () => {
   const { name, title } = task("compare-and-swap");
   await open(page, `task/${name}`, title);
   await page.getByRole("button", { name: "Solution", exact: true }).click();
@@ -177,7 +146,7 @@ test("a node can be cut off from the store, and its failed add does not count", 
   await page.locator(".tally", { hasText: "added: 1" }).waitFor();
 });
 
-test("mistakes are explained, and the buttons follow the language", options, async () => {
+test("mistakes are explained, and the buttons follow the language", async () => {
   /** @type {string[]} */
   const errors = [];
   const note = (/** @type {import("playwright-core").ConsoleMessage} */ message) => { if (message.type() === "error") errors.push(message.text()); };

@@ -1,16 +1,16 @@
 // @ts-check
 // Runs every start, every solution and every attempt (`attempts.mjs`) in every task, and compares the verdicts with `verdicts.txt`.
 //
-// `node tests/verdicts.test.mjs write` writes the table anew. Whoever changes it reads the difference: a new mark under a task means
+// `node tests/full/verdicts.test.mjs write` writes the table anew. Whoever changes it reads the difference: a new mark under a task means
 // that another program solves it.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { readTasks } from "../site/tasks.mjs";
-import { attempts } from "./attempts.mjs";
-import { calls } from "./engine.mjs";
+import { readTasks } from "../../site/tasks.mjs";
+import { attempts } from "../attempts.mjs";
+import { calls } from "../engine.mjs";
 
 const FILE = new URL("verdicts.txt", import.meta.url);
 /** Enough seeds to find a failure that occurs in one run of seven. */

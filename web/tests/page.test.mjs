@@ -1,0 +1,76 @@
+// @ts-check
+// The freshly built page in Chromium: every route loads without an error, and a learner solves a task.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, before, test } from "node:test";
+
+import { inputsMark } from "../inputs.mjs";
+import { readLessons, readTasks } from "../site/tasks.mjs";
+import { paste, run, start } from "./browser.mjs";
+
+/** @typedef {import("./browser.mjs").Page} Page */
+
+/** @type {Awaited<ReturnType<typeof start>>} */
+let course;
+
+before(async () => {
+  course = await start();
+});
+after(() => course?.stop());
+
+const tasks = readTasks();
+const ROUTES = [
+  "", "sandbox", "mistakes", "questions", "comparison", "terms", "figure/first", "figure/sandbox",
+  ...tasks.flatMap(({ slug }) => [`task/${slug}`, `figure/${slug}`]),
+  ...readLessons().map(({ name }) => `lesson/${name}`),
+];
+
+/**
+ * Opens a route in an empty browser, and passes the page to `use`. Fails at the first exception or logged error.
+ * @param {string} route
+ * @param {(page: Page) => Promise<void>} use
+ */
+async function visit(route, use) {
+  const page = await course.reader();
+  page.removeAllListeners("pageerror");
+  const failure = new Promise((_, reject) => {
+    const fail = (/** @type {unknown} */ error) => reject(new Error(`#${page.url().split("#")[1]}: ${error}`));
+    page.on("pageerror", fail);
+    page.on("console", (message) => message.type() === "error" && fail(message.text()));
+  });
+  try {
+    await Promise.race([failure, page.goto(`${course.address}#/${route}`).then(() => use(page))]);
+  } finally {
+    await page.context().close();
+  }
+}
+
+test("the page has the digest of its sources", () => {
+  assert.ok(readFileSync(`${course.folder}/index.html`, "utf8").includes(inputsMark()));
+});
+
+test("every route shows its page without an error", () => visit("terms", async (page) => {
+  await page.locator("h1").waitFor();
+  for (const route of ROUTES) {
+    await page.evaluate((route) => {
+      document.querySelector("main")?.replaceChildren();
+      location.hash = `#/${route}`;
+    }, route);
+    assert.notEqual(await page.locator("main h1").first().textContent(), "Page not found", route);
+    assert.deepEqual(await page.locator("p.problem:not(:empty)").allTextContents(), [], route);
+  }
+}));
+
+test("a lesson shows its measurements", () => visit("lesson/lost-update", async (page) => {
+  await page.locator(".lesson:not([aria-busy]), .lesson .problem").first().waitFor();
+  assert.deepEqual(await page.locator(".lesson p.problem:not(:empty)").allTextContents(), []);
+  assert.notEqual(await page.locator(".lesson section").count(), 0);
+}));
+
+test("a task's starter fails, and its solution solves it", () => visit("task/lost-update", async (page) => {
+  assert.match(await run(page, "Run"), /^Wrong/);
+  await paste(page, tasks.find(({ name }) => name === "lost-update")?.solution.javascript ?? "");
+  assert.match(await run(page, "Run 1,000"), /^Correct in all 1,000 runs/);
+  await page.locator(".solved-panel").waitFor();
+}));
