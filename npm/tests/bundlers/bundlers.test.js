@@ -181,7 +181,7 @@ const esbuild = tool("esbuild");
     copyFileSync(join(dist, "quipu_js_bg.wasm"), join(dir, "all.wasm"));
     copyFileSync(join(dist, "text/quipu_js_bg.wasm"), join(dir, "text.wasm"));
     await showsBuilt(dir, { attributes: 'type="module"', query: "?modules" });
-  }, "with the files' addresses");
+  }, "with explicit URLs");
 }
 
 {
