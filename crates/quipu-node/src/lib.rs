@@ -130,8 +130,8 @@
 //! - **Never panic on input.** Data from a store or a peer may have any form.
 //! - **Timers are never cancelled.** The node recognises a stale timer by its content.
 //!
-//! The built-in [`nodes`] are examples: `echo` has 20 lines, `lossy` is the counter above, and [`nodes::slots`] and
-//! [`nodes::chain`] explain why they are correct.
+//! The built-in [`nodes`] are examples: `echo` has 20 lines, `lossy` is the counter above, and
+//! [`nodes::versioned`](mod@nodes::versioned), [`nodes::slots`] and [`nodes::chain`] explain why they are correct.
 //!
 //! # Features
 //!

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use quipu_harness::run::search::{
     Bounds, Census, Counterexample, Property, Rule, Searched, Unsearchable, Verdict, search, unlucky_seed,
 };
-use quipu_node::nodes::{Fence, NodeKind, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Remedy, Settings};
 
 const BOUNDS: Bounds = Bounds { nodes: 2, operations: 3, lose: 0, timers: 2, states: 5_000_000 };
 
@@ -114,6 +114,20 @@ fn chain_is_wrong_without_settling() {
     let bounds = Bounds { operations: 2, lose: 1, ..chain_bounds() };
     let found = counterexample(NodeKind::Chain, &without(Remedy::Settling), Rule::Maelstrom, bounds);
     assert!(found.story.iter().any(|sentence| sentence.contains("gives up waiting")), "{found:#?}");
+}
+
+#[test]
+fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
+    let make = || BuiltIn::Versioned.build(&Settings { attempts: 2, ..settings() });
+    for rule in [Rule::Definition, Rule::Maelstrom] {
+        for bounds in [BOUNDS, Bounds { operations: 2, lose: 1, ..BOUNDS }] {
+            let searched =
+                Searched { make: &make, rule, property: Property::Linearizable, held: None, seeds: &[1] };
+            let (verdict, census) = search(&searched, &bounds, &mut |_| ControlFlow::Continue(())).unwrap();
+            assert_eq!(verdict, Verdict::Right, "by {rule} with {bounds}");
+            assert!(census.reads > 10 && census.unanswered == 0, "{census:?}");
+        }
+    }
 }
 
 #[test]

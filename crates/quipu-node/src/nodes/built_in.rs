@@ -9,6 +9,7 @@ use super::leader::{Conversation, Leader, LeaderSettings};
 use super::owned_logs::OwnedLogs;
 use super::quorum::Quorum;
 use super::settings::{Remedy, Settings, UnknownName};
+use super::versioned::versioned;
 use crate::Node;
 
 /// A built-in node, by name.
@@ -33,10 +34,12 @@ pub enum BuiltIn {
     FullState,
     /// [`OwnedLogs::sharing_commits`]
     ReplicatedKafka,
+    /// [`versioned()`]
+    Versioned,
 }
 
 impl BuiltIn {
-    const LATER: [Self; 7] = [
+    const LATER: [Self; 8] = [
         Self::Leader,
         Self::LeaderCas,
         Self::LeaderLock,
@@ -44,6 +47,7 @@ impl BuiltIn {
         Self::Quorum,
         Self::FullState,
         Self::ReplicatedKafka,
+        Self::Versioned,
     ];
 
     /// All built-in nodes.
@@ -62,6 +66,7 @@ impl BuiltIn {
             Self::Quorum => "quorum",
             Self::FullState => "full-state",
             Self::ReplicatedKafka => "replicated-kafka",
+            Self::Versioned => "versioned",
         }
     }
 
@@ -80,6 +85,7 @@ impl BuiltIn {
             Self::ReplicatedKafka => {
                 "logs with one owner each; messages and committed offsets spread by gossip"
             }
+            Self::Versioned => "the short solution of challenge 4: as correct as chain, but slower",
         }
     }
 
@@ -127,6 +133,7 @@ impl BuiltIn {
             Self::Quorum => Box::new(Quorum::new(settings)),
             Self::FullState => Box::new(FullState::new(settings.gossip.flush, settings.gossip.fanout)),
             Self::ReplicatedKafka => Box::new(OwnedLogs::sharing_commits(settings)),
+            Self::Versioned => Box::new(versioned(settings)),
         }
     }
 }

@@ -37,6 +37,7 @@ mod text_by_index;
 mod transaction_log;
 mod transactions;
 mod unique_ids;
+pub mod versioned;
 
 pub use bounded_counter::BoundedCounterNode;
 pub use broadcast::Broadcast;
@@ -70,3 +71,4 @@ pub use text::TextNode;
 pub use transaction_log::TransactionLog;
 pub use transactions::transactions;
 pub use unique_ids::UniqueIds;
+pub use versioned::versioned;

@@ -12,7 +12,7 @@ use crate::{GossipSettings, KvClient, REPLY_WITHIN, Service, Time};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The longest wait for a service's answer. Default: 2.2 s, so that two attempts fit before the client's deadline.
-    /// `chain` and `slots` use shorter timeouts once they know how long answers take.
+    /// `chain` and `slots` use shorter timeouts once they know how long answers take. `versioned` always waits 0.5 s.
     pub question_timeout: Duration,
     /// `lossy`, `cas`, `keys`, `locked`: the time after its arrival at which a request is given up and answered with an
     /// error. Default: 4 s, half a second before [`crate::ReplyTo::deadline`].

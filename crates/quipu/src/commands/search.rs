@@ -61,7 +61,7 @@ pub struct SearchCommand {
 
 const EXAMPLES: &str = "\
 The search tries every order in which messages may arrive, and every answer that the store may give. \
-The node `chain` must be linearizable. For the other nodes, a read must include every add that was acknowledged before it began.
+The nodes `chain` and `versioned` must be linearizable. For the other nodes, a read must include every add that was acknowledged before it began.
 
 Examples:
   quipu search
@@ -289,7 +289,7 @@ impl SearchCommand {
 
 const fn property(kind: BuiltIn) -> Property {
     match kind {
-        BuiltIn::Kind(NodeKind::Chain) => Property::Linearizable,
+        BuiltIn::Kind(NodeKind::Chain) | BuiltIn::Versioned => Property::Linearizable,
         _ => Property::CompleteReads,
     }
 }

@@ -17,7 +17,7 @@ fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
 }
 
 #[track_caller]
-fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64) {
+pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64) {
     let found = explored_until(options, make, (seeds * times(), 2), as_one_node, &|_| false);
     let Exploration { kinds, first_failure, .. } = &found;
     assert_eq!(

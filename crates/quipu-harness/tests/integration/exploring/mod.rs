@@ -7,6 +7,7 @@ mod linearizable;
 mod logs;
 mod remedies;
 mod replicated;
+mod versioned;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! that key.
 //!
 //! The counter is linearizable on every sequentially consistent store, although such a store is not linearizable
-//! itself.
+//! itself. [`versioned`](mod@super::versioned) (`../versioned.rs`) is the short version of the same idea.
 //!
 //! # Data
 //! A node numbers its clients' requests, including reads. Its *tally* consists of its boot number, the number of its
