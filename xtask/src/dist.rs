@@ -21,13 +21,14 @@ use crate::steps::build_release;
 use crate::tools::ensure_programs;
 
 /// The manual and the deployment files. They keep their paths, so that links between them work.
-const DOCS: [&str; 10] = [
+const DOCS: [&str; 11] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "README.md",
+    "SECURITY.md",
     "deploy",
     "docs",
     "npm/README.md",
