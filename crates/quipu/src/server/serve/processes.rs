@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quipu_server::{Config, Level};
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -53,9 +53,28 @@ impl Process {
 }
 
 /// Ends this process with the one that has started it.
+#[cfg(target_os = "linux")]
 pub(super) fn end_with_parent() {
     // Without it, the process only goes on after its parent was killed.
-    let _ = set_parent_process_death_signal(Some(Signal::TERM));
+    let _ = rustix::process::set_parent_process_death_signal(Some(Signal::TERM));
+}
+
+/// Ends this process with the one that has started it. Only Linux has a signal for that, so a thread polls.
+#[cfg(not(target_os = "linux"))]
+#[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
+pub(super) fn end_with_parent() {
+    use rustix::process::{getpid, getppid};
+
+    const POLL_INTERVAL: Duration = Duration::from_millis(100);
+    let parent = getppid();
+    std::thread::spawn(move || {
+        // An orphan gets a new parent.
+        while getppid() == parent {
+            sleep(POLL_INTERVAL);
+        }
+        // A process may always signal itself.
+        let _ = kill_process(getpid(), Signal::TERM);
+    });
 }
 
 /// Starts the processes, and watches them until all have ended.

@@ -1,6 +1,7 @@
 //! The server as a service: the file with its process id, and the notification of systemd.
 
 use std::cell::Cell;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -114,7 +115,10 @@ impl Drop for Service {
 fn notify_systemd() -> io::Result<()> {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return Ok(()) };
     let address = match socket.as_bytes().strip_prefix(b"@") {
+        #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name),
+        #[cfg(not(target_os = "linux"))]
+        Some(_) => Err(io::Error::other("NOTIFY_SOCKET names an abstract socket, which only Linux has")),
         None => SocketAddr::from_pathname(&socket),
     };
     let sender = UnixDatagram::unbound()?;
