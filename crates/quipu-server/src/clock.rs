@@ -25,20 +25,15 @@ pub(crate) fn instant() -> Instant {
 
 /// Milliseconds since the first call. Unlike [`wall`], this clock never jumps. It goes on while the machine
 /// is suspended, because the wall clock would otherwise seem to have jumped.
-#[cfg(target_os = "linux")]
 pub(crate) fn steady() -> u64 {
     use rustix::time::{ClockId, clock_gettime};
     static BEGIN: OnceLock<i64> = OnceLock::new();
+    #[cfg(target_os = "linux")]
     let time = clock_gettime(ClockId::Boottime);
+    // On macOS, this clock counts the time asleep, and `Instant` does not.
+    #[cfg(not(target_os = "linux"))]
+    let time = clock_gettime(ClockId::Monotonic);
     let millis = time.tv_sec * 1000 + time.tv_nsec / 1_000_000;
     // 0 stands for a time before everything.
     (millis - BEGIN.get_or_init(|| millis)).max(0).unsigned_abs() + 1
-}
-
-/// Milliseconds since the first call. Unlike [`wall`], this clock never jumps.
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn steady() -> u64 {
-    static BEGIN: OnceLock<Instant> = OnceLock::new();
-    // 0 stands for a time before everything.
-    u64::try_from(BEGIN.get_or_init(instant).elapsed().as_millis()).unwrap_or(u64::MAX).saturating_add(1)
 }

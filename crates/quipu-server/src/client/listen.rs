@@ -1,7 +1,7 @@
 //! New connections.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
 use rustix::net::sockopt::set_ipv6_v6only;
@@ -61,6 +61,12 @@ fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> 
 }
 
 fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u16), StartError> {
+    if cfg!(not(target_os = "linux")) && port != 0 {
+        for address in addresses {
+            let address = SocketAddr::new(*address, port);
+            check_overlap(address).map_err(|error| StartError::Listen(address, error))?;
+        }
+    }
     let mut listeners = Vec::new();
     for address in addresses {
         let address = SocketAddr::new(*address, port);
@@ -70,6 +76,27 @@ fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u
         listeners.push(listener);
     }
     Ok((listeners, port))
+}
+
+/// Fails if another program has this port on the wildcard address or, if `address` is the wildcard, on loopback.
+/// Linux refuses such a bind. macOS allows it with `SO_REUSEADDR`, and one program gets the other's clients.
+fn check_overlap(address: SocketAddr) -> io::Result<()> {
+    let other: IpAddr = match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    // The probe never listens, so no client can reach it.
+    let probe = if other.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    if other.is_ipv6() {
+        set_ipv6_v6only(&probe, true)?;
+    }
+    probe.set_reuseaddr(true)?;
+    match probe.bind(SocketAddr::new(other, address.port())) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Opens a port. `::` also accepts IPv4, unless the server has IPv4 addresses, with which that would collide.

@@ -1,5 +1,8 @@
 //! The memory and the CPU time of the process.
 
+#[cfg(target_os = "macos")]
+use std::time::Duration;
+
 use rustix::process::{Resource, getrlimit};
 
 /// Returns the allocated memory in bytes. Without a counting allocator: the process's memory without files.
@@ -12,6 +15,7 @@ pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
 }
 
 /// Returns the memory of the process, and the part of it that belongs to files, such as the program.
+#[cfg(not(target_os = "macos"))]
 pub(crate) fn resident() -> [u64; 2] {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let mut pages = pages.split(' ').skip(1).map(|pages| pages.parse().unwrap_or(0));
@@ -19,7 +23,26 @@ pub(crate) fn resident() -> [u64; 2] {
     [pages.next().unwrap_or(0) * size, pages.next().unwrap_or(0) * size]
 }
 
+/// Returns the memory of the process. macOS does not report the part that belongs to files, so none is counted.
+#[cfg(target_os = "macos")]
+pub(crate) fn resident() -> [u64; 2] {
+    [memory_stats::memory_stats().map_or(0, |memory| memory.physical_mem as u64), 0]
+}
+
 /// Returns the memory of the machine in bytes, or 0 if the system does not report it.
+#[cfg(target_os = "macos")]
+pub(crate) fn system_memory() -> u64 {
+    static BYTES: std::sync::OnceLock<Option<u64>> = std::sync::OnceLock::new();
+    let ask = || {
+        let output =
+            std::process::Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
+        String::from_utf8_lossy(&output.stdout).trim().parse().ok()
+    };
+    BYTES.get_or_init(ask).unwrap_or(0)
+}
+
+/// Returns the memory of the machine in bytes, or 0 if the system does not report it.
+#[cfg(not(target_os = "macos"))]
 pub(crate) fn system_memory() -> u64 {
     let lines = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let total = lines.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"));
@@ -38,8 +61,39 @@ pub(crate) fn available_memory() -> u64 {
     of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
 }
 
+/// Returns the user and system CPU time of the process in seconds, then that of this thread, each if known.
+#[cfg(not(target_os = "macos"))]
+pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
+    ["self", "thread-self"].map(|of| Some(cpu_time(of)))
+}
+
+/// Returns the user and system CPU time of the process in seconds. `getrusage` of macOS has none for a thread.
+#[cfg(target_os = "macos")]
+pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
+    use nix::sys::resource::{UsageWho, getrusage};
+    use nix::sys::time::{TimeVal, TimeValLike};
+
+    let seconds = |time: TimeVal| Duration::from_micros(time.num_microseconds().unsigned_abs()).as_secs_f64();
+    let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
+    [usage.map(|usage| [usage.user_time(), usage.system_time()].map(seconds)), None]
+}
+
+/// Returns the total CPU time of this thread in seconds.
+#[cfg(not(target_os = "macos"))]
+pub(crate) fn thread_cpu_time() -> f64 {
+    cpu_time("thread-self").iter().sum()
+}
+
+/// Returns the total CPU time of this thread in seconds.
+#[cfg(target_os = "macos")]
+pub(crate) fn thread_cpu_time() -> f64 {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::try_from(time).unwrap_or_default().as_secs_f64()
+}
+
 /// Returns the CPU time of a process or thread in seconds: user and system, or 0 if unknown.
-pub(crate) fn cpu_time(of: &str) -> [f64; 2] {
+#[cfg(not(target_os = "macos"))]
+fn cpu_time(of: &str) -> [f64; 2] {
     let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
     // The program's name comes first, can contain spaces, and ends with a bracket. Times are in centiseconds.
     let fields: Vec<&str> = status.rsplit(')').next().unwrap_or_default().split_whitespace().collect();

@@ -10,6 +10,9 @@ use tokio::net::TcpStream;
 /// Files that the server needs beside client connections: the WAL, snapshots, and links to other sites.
 const RESERVED_FILES: u64 = 200;
 
+/// `OPEN_MAX` of macOS, which can refuse a higher limit of open files although the hard limit is unlimited.
+const MACOS_OPEN_MAX: u64 = 10_240;
+
 /// The number of unanswered keepalive probes after which a connection ends. As in Redis.
 const PROBES: u16 = 3;
 
@@ -21,8 +24,14 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
     let mut limit = current.unwrap_or(u64::MAX);
     if limit < wanted {
         let higher = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-        if setrlimit(Resource::Nofile, Rlimit { current: Some(higher), maximum }).is_ok() {
+        let set = |files| setrlimit(Resource::Nofile, Rlimit { current: Some(files), maximum }).is_ok();
+        if set(higher) {
             limit = higher;
+        } else if cfg!(target_os = "macos")
+            && (limit..higher).contains(&MACOS_OPEN_MAX)
+            && set(MACOS_OPEN_MAX)
+        {
+            limit = MACOS_OPEN_MAX;
         }
     }
     let available = usize::try_from(limit.saturating_sub(RESERVED_FILES)).unwrap_or(usize::MAX);
@@ -56,7 +65,7 @@ mod tests {
         assert_eq!(reserve_files(50), 50);
         assert_eq!(reserve_files(60), 60);
         assert_eq!(getrlimit(Resource::Nofile).current, Some(RESERVED_FILES + 60));
-        if let Some(maximum) = maximum {
+        if let Some(maximum) = maximum.filter(|_| cfg!(target_os = "linux")) {
             assert_eq!(reserve_files(usize::MAX), usize::try_from(maximum - RESERVED_FILES).unwrap());
         }
     }

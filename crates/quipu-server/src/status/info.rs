@@ -14,7 +14,7 @@ use super::races;
 use crate::clock::steady;
 use crate::config::holding::listed;
 use crate::link::state::Link;
-use crate::metrics::process::{cpu_time, system_memory};
+use crate::metrics::process::{cpu_times, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
@@ -425,8 +425,8 @@ fn is_loopback(address: &str) -> bool {
 
 /// Writes the CPU time of the process, and that of the thread that executes commands.
 fn cpu(_: &Server, info: &mut Info) {
-    for (suffix, of) in [("", "self"), ("_main_thread", "thread-self")] {
-        let [user, system] = cpu_time(of);
+    for (suffix, time) in ["", "_main_thread"].into_iter().zip(cpu_times()) {
+        let Some([user, system]) = time else { continue };
         info.add(&format!("used_cpu_sys{suffix}"), format!("{system:.2}"));
         info.add(&format!("used_cpu_user{suffix}"), format!("{user:.2}"));
     }

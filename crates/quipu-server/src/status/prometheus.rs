@@ -11,7 +11,7 @@ use super::election::{ShardElection, elections};
 use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
-use crate::metrics::process::cpu_time;
+use crate::metrics::process::thread_cpu_time;
 use crate::registry::Client;
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
@@ -130,7 +130,7 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
         page.metric(name, help).value(value);
     }
     page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands")
-        .value(format!("{:.2}", cpu_time("thread-self").iter().sum::<f64>()));
+        .value(format!("{:.2}", thread_cpu_time()));
 }
 
 fn http(counters: &HttpCounters, page: &mut Page) {
