@@ -56,6 +56,11 @@ pub enum LaunchError {
 impl fmt::Display for LaunchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Missing(program, _) if cfg!(not(target_os = "linux")) => write!(
+                f,
+                "{program} is missing, and Quipu installs it only on Linux; install it, for example with \
+                 Homebrew, and add its folder to PATH"
+            ),
             Self::Missing(program, packages) => {
                 write!(f, "{program} is missing; install the Debian packages {packages}")
             }

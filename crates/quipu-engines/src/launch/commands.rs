@@ -113,6 +113,7 @@ fn make_folder(folder: &Path) -> Result<(), LaunchError> {
 }
 
 /// A program under the account of the place. The kernel ends it when the thread that started it ends.
+#[cfg(target_os = "linux")]
 fn as_user(place: &Place, program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);
@@ -122,6 +123,19 @@ fn as_user(place: &Place, program: &Path) -> Command {
         command.current_dir("/");
     }
     command.arg("--").arg(program);
+    command
+}
+
+/// A program under the account of the place. Without Linux's `setpriv`, it outlives a parent that is killed.
+#[cfg(not(target_os = "linux"))]
+fn as_user(place: &Place, program: &Path) -> Command {
+    use std::os::unix::process::CommandExt;
+
+    let mut command = Command::new(program);
+    if let Some(User { id, group, .. }) = place.user {
+        // The account may have no access to the current folder.
+        command.uid(id).gid(group).current_dir("/");
+    }
     command
 }
 

@@ -101,8 +101,12 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// Looks for the programs of these engines. Returns `None` if none is missing.
+    /// Looks for the programs of these engines. Returns `None` if none is missing, or if the system is not Linux.
+    /// There, a launch reports the missing program.
     pub fn of(kinds: &[EngineKind]) -> Option<Self> {
+        if cfg!(not(target_os = "linux")) {
+            return None;
+        }
         let programs = kinds.iter().flat_map(|kind| Program::of(*kind)).copied();
         let missing: Vec<_> = programs.filter(|program| find(*program).is_err()).collect();
         (!missing.is_empty()).then(|| Self::new(&missing, is_there("sudo")))

@@ -27,7 +27,8 @@ use crate::world::process::{Launch, folders};
 /// Further variables serve Redis with Sentinel, which needs one address of each process for all sites:
 /// - `SENTINEL_PORT`: a second free port.
 /// - `SERVER_PROXIES`, `SENTINEL_PROXIES`: the ports of proxies for the first and the second port of all sites.
-/// - `SOURCE_ADDRESS`: the address from which the site must connect to these proxies.
+/// - `SOURCE_ADDRESS`: the address from which the site must connect to these proxies. macOS lacks these addresses
+///   until each is added, as with `sudo ifconfig lo0 alias 127.1.0.1` for the first site.
 #[derive(Clone, Debug)]
 pub struct Start {
     /// The shell command.
