@@ -23,7 +23,11 @@ fn errors(body: &str) -> String {
     let library = library();
     let mut command = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-", "--edition=2024", "--crate-type=lib"]);
-    command.args(["--emit=metadata", "-o"]).arg(env::temp_dir().join("quipu-crdt-hints.rmeta"));
+    command.args(["--emit=metadata", "-o"]).arg(format!(
+        "{}/hints-{}.rmeta",
+        env!("CARGO_TARGET_TMPDIR"),
+        std::process::id()
+    ));
     command.arg("-L").arg(library.parent().expect("a folder")).arg("--extern");
     command.arg(format!("quipu_crdt={}", library.display()));
     let mut process =

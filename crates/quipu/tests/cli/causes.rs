@@ -5,6 +5,7 @@ use std::fs;
 use crate::Folder;
 
 #[test]
+#[ignore = "needs python3"]
 fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
     let folder = Folder::new();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/nodes/swap_counter.py");
@@ -49,6 +50,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "needs python3"]
 fn logs_in_the_memory_of_each_node_are_named() {
     let folder = Folder::new();
     fs::write(folder.path("logs.py"), LOGS).unwrap();

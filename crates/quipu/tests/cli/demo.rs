@@ -1,9 +1,9 @@
 //! `quipu demo --sites`: three servers and their page, used without a browser.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
@@ -12,18 +12,22 @@ use serde_json::Value as Json;
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Lets one demo run at a time. All prefer the same ports, and one could take that of another's stopped site.
-static PORTS: Mutex<()> = Mutex::new(());
+fn lock_ports() -> File {
+    let file = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/demo-ports.lock")).unwrap();
+    file.lock().unwrap();
+    file
+}
 
 struct Demo {
     child: Child,
     /// `127.0.0.1:PORT` of the page.
     host: String,
-    _ports: MutexGuard<'static, ()>,
+    _ports: File,
 }
 
 impl Demo {
     fn start() -> Self {
-        let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+        let ports = lock_ports();
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
         command.args(["demo", "--sites", "--no-open", "--port", "0"]).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();

@@ -1,5 +1,6 @@
 //! Commands that end early: after Ctrl-C, on a full disk, on a closed pipe, or for a folder with other files.
 
+#[cfg(target_os = "linux")]
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
@@ -37,6 +38,7 @@ fn an_interrupted_exploration_gives_the_rate_so_far() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_interrupted_test_reports_its_history_and_ends_its_nodes() {
     let folder = Folder::new();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/nodes/gossip_counter.py");
@@ -50,6 +52,7 @@ fn an_interrupted_test_reports_its_history_and_ends_its_nodes() {
     assert!(folder.read("run/history.jsonl").lines().count() > 100);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_none_to_speak_of() {
     let folder = Folder::new();
@@ -70,6 +73,7 @@ fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_none_to_speak_
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_folder_of_somebody_else_is_refused_before_any_work() {
     let folder = Folder::new();

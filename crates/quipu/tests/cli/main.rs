@@ -4,6 +4,7 @@
 
 mod causes;
 mod challenges;
+#[cfg(feature = "server")]
 mod demo;
 mod durable;
 mod endings;
@@ -11,15 +12,19 @@ mod endings;
 mod engines;
 mod exploring;
 mod learning;
+#[cfg(feature = "server")]
 mod manual;
 mod programs;
 mod released;
 mod searching;
+#[cfg(feature = "server")]
 mod serving;
 mod stored;
 mod usage;
 mod virtual_programs;
 mod virtual_runs;
+#[cfg(not(feature = "server"))]
+mod without_server;
 
 use std::fs;
 use std::path::{Path, PathBuf};

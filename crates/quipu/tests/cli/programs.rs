@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+#[cfg(target_os = "linux")]
 use std::process::{Command, Stdio};
 
 use crate::{Ended, Folder, run};
@@ -54,6 +55,7 @@ fn tested(folder: &Folder, words: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_program_in_another_language_is_judged() {
     let folder = Folder::new();
     let ended = tested(&folder, "--json --bin ./counter.py");
@@ -67,6 +69,7 @@ fn a_program_in_another_language_is_judged() {
 
 /// The checks alone find no error, because the harness continues to read the node's output.
 #[test]
+#[ignore = "needs python3"]
 fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin ./counter.py -- garbage");
@@ -84,6 +87,7 @@ fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin python3 -- counter.py");
@@ -93,6 +97,7 @@ fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
 
 /// Ignored nodes give no final read. Maelstrom accepts this; here the verdict is unknown.
 #[test]
+#[ignore = "needs python3"]
 fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
     let deaf = "--seed 1 --like-maelstrom --bin ./counter.py -- garbage";
     // Both runs mostly wait for client timeouts.
@@ -108,6 +113,7 @@ fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_exits_makes_the_run_a_crash() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin ./counter.py -- exit");
@@ -131,6 +137,7 @@ fn the_reason_of_a_crash_is_shown_before_its_long_trace() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin ./counter.py -- mute");
@@ -142,6 +149,7 @@ fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed() {
     let ended = tested(&Folder::new(), "--seed 1 --bin ./counter.py -- traceback");
     assert_eq!(ended.code, Some(1), "{ended:?}");
@@ -150,6 +158,7 @@ fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed()
 }
 
 /// The node ignores the end of its stdin, and a wrapper script started it.
+#[cfg(target_os = "linux")]
 #[test]
 fn nothing_is_left_running_when_the_harness_is_killed() {
     let folder = Folder::new();
@@ -166,6 +175,7 @@ fn nothing_is_left_running_when_the_harness_is_killed() {
     settle(|| !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")));
 }
 
+#[cfg(target_os = "linux")]
 fn settle(done: impl Fn() -> bool) {
     while !done() {
         std::thread::yield_now();
@@ -231,6 +241,7 @@ fn an_exploration_of_a_program_is_a_flake_meter() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
     let folder = Folder::new();
     write_counter(&folder);

@@ -123,6 +123,7 @@ fn three_sites_in_the_default_mode_are_not_linearizable() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_server_that_forgets_acknowledged_changes_is_found_out() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let correct = std::thread::spawn(move || tested(&Folder::new(), one, "python3 counter.py correct"));
@@ -133,6 +134,7 @@ fn a_server_that_forgets_acknowledged_changes_is_found_out() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_refused_change_has_not_happened() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let ended = tested(&Folder::new(), one, "python3 counter.py full");

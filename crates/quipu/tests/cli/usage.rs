@@ -47,14 +47,6 @@ fn options_that_cannot_work_are_refused() {
         ("test --seed x", "'x'"),
         ("test --test-count 0", "--test-count"),
         ("explore --seeds 0", "--seeds"),
-        ("test --redis localhost", "HOST:PORT"),
-        ("test -w queue", "give `quipu test` --redis or --start"),
-        ("test -w lock --bin true", "give `quipu test` --redis or --start"),
-        ("test --redis 127.0.0.1:1 --nemesis kill", "--nemesis requires --start"),
-        ("test --redis 127.0.0.1:1 --latency 10", "--latency requires --start"),
-        ("test --start true -w text", "Redis has no commands for text"),
-        ("test --start true --loss 0.1", "do not work with servers"),
-        ("test --start true --nemesis store-partition", "servers support partition, kill and pause"),
         ("explore -w cart --without context", "--without: cart has no part `context`; its parts: additions"),
         ("test -w echo --without floors", "its parts: none"),
         ("node slots --without context", "--without: slots has no part `context`"),
@@ -68,6 +60,24 @@ fn options_that_cannot_work_are_refused() {
         ("search --nodes 4", "--nodes"),
         ("search --operations 1", "--operations"),
         ("juggle", "'juggle'"),
+    ] {
+        refused(&folder, words, problem);
+    }
+}
+
+#[cfg(feature = "server")]
+#[test]
+fn options_that_cannot_work_with_servers_are_refused() {
+    let folder = Folder::new();
+    for (words, problem) in [
+        ("test --redis localhost", "HOST:PORT"),
+        ("test -w queue", "give `quipu test` --redis or --start"),
+        ("test -w lock --bin true", "give `quipu test` --redis or --start"),
+        ("test --redis 127.0.0.1:1 --nemesis kill", "--nemesis requires --start"),
+        ("test --redis 127.0.0.1:1 --latency 10", "--latency requires --start"),
+        ("test --start true -w text", "Redis has no commands for text"),
+        ("test --start true --loss 0.1", "do not work with servers"),
+        ("test --start true --nemesis store-partition", "servers support partition, kill and pause"),
     ] {
         refused(&folder, words, problem);
     }
@@ -162,6 +172,7 @@ fn help_and_version_are_no_errors() {
     let version = folder.quipu("--version");
     assert_eq!((version.code, &version.stdout), (Some(0), &folder.quipu("-V").stdout));
     assert!(version.stdout.starts_with(concat!("quipu ", env!("CARGO_PKG_VERSION"), " (")), "{version:?}");
+    #[cfg(feature = "server")]
     assert!(version.stdout.ends_with(&format!("storage format {})\n", quipu_server::FORMAT)), "{version:?}");
     for command in ["", "test", "explore", "replay", "rates", "search", "node"] {
         let ended = folder.quipu(&format!("{command} --help"));
@@ -186,6 +197,7 @@ fn the_overview_groups_the_commands_at_any_width() {
     refused(&Folder::new(), "serv", "'serve'");
 }
 
+#[cfg(feature = "server")]
 #[test]
 fn every_flag_of_the_server_is_under_a_heading() {
     let page = Folder::new().quipu("serve -h").stdout;
@@ -193,6 +205,7 @@ fn every_flag_of_the_server_is_under_a_heading() {
     assert_eq!(general.matches(" --").count(), 2, "only --config and --help belong here: {general}");
 }
 
+#[cfg(feature = "server")]
 #[test]
 fn the_shared_log_has_two_names_in_a_configuration_file() {
     let folder = Folder::new();

@@ -116,6 +116,7 @@ fn mistakes_and_crashes_are_reported_as_in_real_time() {
     assert!(ended.stdout.contains("KeyError: 'sum'"), "{ended:?}");
 }
 
+#[cfg(feature = "server")]
 #[test]
 fn virtual_time_is_refused_for_servers_and_implied_for_built_in_nodes() {
     let folder = Folder::new();

@@ -65,7 +65,7 @@ fn failures(client: &mut Client, commands: &[String]) -> Vec<bool> {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn nothing_is_accepted_that_redis_refuses() {
     let (redis, site) = (Redis::start(), Site::start("paris", ""));
     let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();

@@ -185,6 +185,7 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_home_with_a_full_disk_hands_out_no_element() {
     let paris = Site::start("paris", "");

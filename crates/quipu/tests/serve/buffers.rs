@@ -15,6 +15,7 @@ fn mget(megabytes: usize) -> String {
 }
 
 /// Returns the peak of the server's resident memory, in megabytes.
+#[cfg(target_os = "linux")]
 pub(crate) fn peak(site: &Site) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -46,6 +47,7 @@ fn a_transaction_completes_although_its_reply_is_too_large() {
     site.client().expect(&[("GET n", "\"2\"")]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn maxmemory_limits_a_reply_by_default() {
     let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
@@ -113,6 +115,7 @@ fn a_smaller_maximum_argument_is_enforced() {
     assert_eq!(client.rest(), "-ERR Protocol error: invalid bulk length\\r\\n");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn short_commands_with_large_changes_wait_for_the_disk() {
     let copies = "COPY big copy REPLACE\r\n".repeat(150);
@@ -130,6 +133,7 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn evicted_clients_free_their_memory_before_others_run() {
     let (site, mut client) = site_with_a_large_value("");

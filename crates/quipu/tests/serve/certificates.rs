@@ -27,6 +27,7 @@ fn prepare() -> TempDir {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn an_unusable_file_is_named_with_the_cause() {
     let dir = prepare();
     for (make, cause) in [
@@ -49,6 +50,7 @@ fn an_unusable_file_is_named_with_the_cause() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
     let (dir, port) = (prepare(), free_ports());
     let read = |name: &str| fs::read_to_string(dir.0.join(name)).unwrap().replace('\n', "\r\n");

@@ -37,7 +37,7 @@ impl Host {
 
 fn library() -> PathBuf {
     let name = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-    assert!(std::fs::exists(&name).unwrap(), "this test needs `{name}`; `cargo xtask test` provides it");
+    assert!(std::fs::exists(&name).unwrap(), "this test needs `{name}`; `cargo xtask setup` provides it");
     name.into()
 }
 
@@ -47,7 +47,7 @@ fn expect_ttl(site: &Site, key: &str) {
 }
 
 #[test]
-#[ignore = "needs libfaketime"]
+#[ignore = "needs faketime"]
 fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
     let host = Host::new("+0");
     let paris = Site::start_as(host.program().as_os_str(), "paris", "");
@@ -67,7 +67,7 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
 }
 
 #[test]
-#[ignore = "needs libfaketime"]
+#[ignore = "needs faketime"]
 fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become_the_home() {
     for offset in ["+1h", "-1h"] {
         let (mut paris, host) = (Site::start("paris", ""), Host::new(offset));
@@ -85,7 +85,7 @@ fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become
 }
 
 #[test]
-#[ignore = "needs libfaketime"]
+#[ignore = "needs faketime"]
 fn a_site_that_starts_with_a_wrong_clock_waits_for_a_slow_handshake() {
     let (host, proxy) = (Host::new("+0"), Proxy::start());
     let address = format!("127.0.0.1:{}", proxy.port);

@@ -102,7 +102,7 @@ fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn commands_are_described_as_in_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
@@ -126,7 +126,7 @@ fn commands_are_described_as_in_redis() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn keys_and_their_access_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");

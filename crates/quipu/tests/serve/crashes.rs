@@ -1,11 +1,16 @@
 //! Servers that are stopped, killed, and started again.
 
-use std::fs::{self, Permissions};
+use std::fs;
+#[cfg(target_os = "linux")]
+use std::fs::Permissions;
+#[cfg(target_os = "linux")]
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+#[cfg(target_os = "linux")]
+use crate::program;
 use crate::settings::refusal;
-use crate::{Site, program, wait_for};
+use crate::{Site, wait_for};
 
 #[test]
 fn a_site_keeps_its_content_over_a_clean_stop() {
@@ -25,6 +30,7 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
     for fsync in ["always", "everysec", "no"] {
@@ -51,6 +57,7 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_site_with_a_full_disk_confirms_nothing_to_others() {
     let paris = Site::start("paris", "");
@@ -149,6 +156,7 @@ fn sites_add_up_while_one_is_killed_and_returns() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_stops_writes_and_nothing_else() {
     for fsync in ["always", "everysec"] {
@@ -168,6 +176,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
     let mut site = Site::start("paris", "");
@@ -182,6 +191,7 @@ fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
     site.client().expect(&[("GET k", "\"v\""), ("GET n", "$-1")]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
     let mut site = Site::start("paris", "");

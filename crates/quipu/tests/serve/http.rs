@@ -383,6 +383,7 @@ fn users_have_their_permissions_over_http_too() {
 }
 
 #[test]
+#[ignore = "needs curl and openssl"]
 fn the_certificate_of_the_server_serves_https_too() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server"]);
@@ -399,6 +400,7 @@ fn the_certificate_of_the_server_serves_https_too() {
     );
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_site_that_cannot_write_is_alive_and_not_ready() {
     let site = Site::start("paris", "--http 0");

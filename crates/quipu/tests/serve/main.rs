@@ -1,7 +1,7 @@
 //! `quipu serve` as a process, with clients that speak the protocol of Redis.
 //!
-//! A test that needs another program is marked `ignore`, and fails if it runs without that program. `cargo xtask test`
-//! provides the programs and runs all tests. After that, `cargo test -- --include-ignored` finds them, too.
+//! A test that needs another program is marked `ignore`, and fails if it runs without that program. `cargo xtask setup`
+//! provides the programs, and `cargo xtask test` runs the tests whose programs are present.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -11,10 +11,12 @@ mod buffers;
 mod certificates;
 mod client;
 mod clients;
+#[cfg(target_os = "linux")]
 mod clocks;
 mod commands;
 mod crashes;
 mod deploy;
+#[cfg(target_os = "linux")]
 mod disk_errors;
 mod doctor;
 mod eviction;
@@ -26,6 +28,7 @@ mod homes;
 mod hostile;
 mod http;
 mod http_limits;
+#[cfg(target_os = "linux")]
 mod large_values;
 mod log_faults;
 mod messages;
@@ -62,9 +65,9 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -151,6 +154,7 @@ impl Site {
     }
 
     /// Limits the size of the server's files, which has the effect of a full disk.
+    #[cfg(target_os = "linux")]
     fn limit_files(&self, bytes: &str) {
         let arguments = [format!("--pid={}", self.child.id()), format!("--fsize={bytes}:unlimited")];
         assert!(Command::new("prlimit").args(arguments).status().unwrap().success());
@@ -248,12 +252,24 @@ impl Drop for TempDir {
 }
 
 /// Returns the first of ten free ports. The system gives none of them to a program that asks for any port.
+///
+/// Tests may run in several processes, so a file lock reserves the ports until this process ends.
 fn free_ports() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(21_000);
+    const BLOCKS: u32 = 1000;
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("ports");
+    std::fs::create_dir_all(&folder).unwrap();
     wait_for("free ports", || {
-        let first =
-            NEXT.fetch_add(10, Ordering::Relaxed) + u16::try_from(std::process::id() % 50).unwrap() * 200;
-        (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(first)
+        let block = (std::process::id() + TRIED.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
+        let first = 21_000 + 10 * u16::try_from(block).unwrap();
+        let lock = File::create(folder.join(format!("{first}.lock"))).unwrap();
+        lock.try_lock().ok()?;
+        let is_free = (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+        is_free.then(|| {
+            LOCKS.lock().unwrap().push(lock);
+            first
+        })
     })
 }
 

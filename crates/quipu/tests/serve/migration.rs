@@ -3,12 +3,18 @@
 mod commands;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
+#[cfg(target_os = "linux")]
+use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+#[cfg(target_os = "linux")]
+use std::process::Stdio;
+use std::process::{Command, Output};
 
 use crate::redis::{Redis, parts};
-use crate::{Client, Site, TempDir, program, wait_for};
+#[cfg(target_os = "linux")]
+use crate::wait_for;
+use crate::{Client, Site, TempDir, program};
 
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
@@ -96,7 +102,7 @@ fn import(path: &Path, site: &Site, options: &[&str]) -> (i32, String) {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn a_file_of_redis_is_imported() {
     let redis = Redis::start();
     fill(&mut Client::connect(redis.port));
@@ -124,7 +130,7 @@ fn a_file_of_redis_is_imported() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn the_commands_of_an_append_only_file_are_imported() {
     let redis = Redis::start_with(&["--appendonly", "yes"]);
     let mut client = Client::connect(redis.port);
@@ -147,6 +153,7 @@ fn the_commands_of_an_append_only_file_are_imported() {
     assert_eq!(content(site.port), content(redis.port));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn an_import_says_that_the_server_cannot_write() {
     let (site, dir) = (Site::start("paris", ""), TempDir::new());
@@ -167,7 +174,7 @@ fn an_import_says_that_the_server_cannot_write() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn the_end_of_following_resumes_a_lost_link_first() {
     let redis = Redis::start();
     let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));
@@ -180,7 +187,7 @@ fn the_end_of_following_resumes_a_lost_link_first() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-cli and redis-server"]
 fn redis_loads_what_is_saved_while_clients_write() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
@@ -208,7 +215,7 @@ fn redis_loads_what_is_saved_while_clients_write() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn a_site_follows_a_redis_until_its_clients_have_moved() {
     let redis = Redis::start_with(&["--repl-diskless-sync-delay", "0"]);
     let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));

@@ -50,7 +50,7 @@ fn sites_log_in_with_a_token_or_an_nkey() {
 }
 
 #[test]
-#[ignore = "needs nats-server"]
+#[ignore = "needs nats-server and openssl"]
 fn sites_trust_a_private_authority_and_present_certificates() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "client"]);
@@ -108,6 +108,7 @@ fn streams_get_a_size_if_the_account_requires_one() {
 
 /// NATS 2.9 lacks `handshake_first`, so OpenSSL plays a server that waits for TLS.
 #[test]
+#[ignore = "needs openssl"]
 fn a_site_begins_with_tls_if_nats_does_not_greet() {
     let (dir, port) = (TempDir::new(), free_ports());
     certificates(&dir.0, &["server"]);

@@ -61,7 +61,7 @@ impl Drop for Prometheus {
 }
 
 #[test]
-#[ignore = "needs Prometheus"]
+#[ignore = "needs prometheus"]
 fn every_panel_of_the_dashboard_shows_something() {
     let program = tool("prometheus");
     let paris = Site::start("paris", "--maxmemory 1gb --failover");
@@ -90,7 +90,7 @@ fn every_panel_of_the_dashboard_shows_something() {
 }
 
 #[test]
-#[ignore = "needs Prometheus"]
+#[ignore = "needs prometheus"]
 fn the_alerts_fire_when_they_should() {
     let program = tool("promtool");
     for arguments in

@@ -53,8 +53,8 @@ impl Drop for Redis {
 }
 
 #[test]
-#[ignore = "needs Redis"]
-fn replies_are_those_of_redis() {
+#[ignore = "needs redis-server"]
+fn replies_are_those_of_a_running_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     let mut problems = Vec::new();
@@ -81,7 +81,7 @@ fn replies_are_those_of_redis() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn redis_restores_dumps() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
@@ -168,7 +168,7 @@ pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String 
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn random_commands_get_the_replies_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
@@ -194,7 +194,7 @@ fn random_commands_get_the_replies_of_redis() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn events_of_keys_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");

@@ -106,6 +106,7 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
     assert!(refusal(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn ambiguous_lines_keep_their_meaning_with_a_warning() {
     let (dir, port) = (TempDir::new(), free_ports());
@@ -155,7 +156,7 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
 }
 
 #[test]
-#[ignore = "needs redis-server and redis-cli"]
+#[ignore = "needs redis-cli and redis-server"]
 fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
     let (dir, port) = (TempDir::new(), free_ports());
     let mut redis = tool_command("redis-server");

@@ -136,7 +136,7 @@ fn a_wildcard_address_is_never_named() {
 }
 
 #[test]
-#[ignore = "needs redis-cli"]
+#[ignore = "needs openssl and redis-cli"]
 fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server"]);

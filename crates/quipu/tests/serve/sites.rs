@@ -210,6 +210,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
     until_linked(&tokyo, 1);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     const MB: u64 = 1 << 20;

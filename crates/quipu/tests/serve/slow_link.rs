@@ -142,7 +142,7 @@ fn fencing_token(site: &Site, lock: usize) -> u64 {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
     let paris = Distant::start("paris", "");
     let tokyo = Distant::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.proxy.port));

@@ -1,5 +1,6 @@
 //! Stocks that no number of sites oversells.
 
+#[cfg(target_os = "linux")]
 use std::process::Command;
 
 use crate::Site;
@@ -42,6 +43,7 @@ fn each_unit_is_sold_once_and_at_every_site() {
     client.until("QUIPU.STOCK TAKE tickets 4", |reply| reply == ":0");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_none() {
     let mut paris = Site::start("paris", "");

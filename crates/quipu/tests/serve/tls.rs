@@ -66,7 +66,7 @@ pub(crate) fn says_hello(command: &mut Command) {
 }
 
 #[test]
-#[ignore = "needs redis-cli, redis-py and ioredis"]
+#[ignore = "needs ioredis, node, openssl, python3, redis-cli and redis-py"]
 fn clients_use_tls() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "client"]);
@@ -101,6 +101,7 @@ fn clients_use_tls() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn commands_say_what_a_port_with_tls_needs() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "client"]);
@@ -138,6 +139,7 @@ fn commands_say_what_a_port_with_tls_needs() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn certificates_are_read_again() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "other"]);
@@ -170,6 +172,7 @@ fn certificates_are_read_again() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn sites_change_to_tls_one_after_the_other() {
     let dir = TempDir::new();
     certificates(&dir.0, &["paris", "tokyo"]);

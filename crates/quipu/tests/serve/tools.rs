@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Returns the path of a program: one that `cargo xtask test` has put into `target/tools`, or one on the `PATH`.
+/// Returns the path of a program: one that `cargo xtask setup` has put into `target/tools`, or one on the `PATH`.
 ///
 /// Panics if there is none, because the test cannot show anything without it.
 pub(crate) fn tool(name: &str) -> PathBuf {
@@ -12,7 +12,7 @@ pub(crate) fn tool(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = provided.into_iter().chain(std::env::split_paths(&path)).map(|path| path.join(name));
     let found = candidates.find(|path| path.is_file());
-    found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask test` provides it"))
+    found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask setup` provides it"))
 }
 
 /// Returns a command that starts such a program.
@@ -25,13 +25,14 @@ pub(crate) fn tool_command(name: &str) -> Command {
 
 /// Creates an executable script. Another process writes it: the children of other tests inherit this one's open files, and a file
 /// that is open for writing cannot be executed.
+#[cfg(target_os = "linux")]
 pub(crate) fn write_script(path: &Path, text: &str) {
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"printf %s "$1" > "$0" && chmod +x "$0""#]).arg(path).arg(text);
     assert!(shell.status().unwrap().success());
 }
 
-/// The directory with the programs and libraries that `cargo xtask test` provides.
+/// The directory with the programs and libraries that `cargo xtask setup` provides.
 pub(crate) fn tools() -> PathBuf {
     root().join("target/tools")
 }

@@ -7,7 +7,7 @@ use quipu_server::FORMAT;
 
 use crate::{Site, TempDir, program, tool, wait_for};
 
-/// The last release with an older format. `cargo xtask test` builds it.
+/// The last release with an older format. `cargo xtask test upgrade` builds it.
 const OLDER_FORMAT: &str = "quipu-a41cb8c";
 
 /// Runs `change` while clients write at these sites. Returns the number of acknowledged writes.
@@ -77,7 +77,7 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 }
 
 #[test]
-#[ignore = "needs the release a41cb8c"]
+#[ignore = "run by the step upgrade"]
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDER_FORMAT).into_os_string();
     let mut sites = upgrade(&previous, |sites| {
@@ -98,7 +98,7 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
 }
 
 #[test]
-#[ignore = "needs the release a41cb8c"]
+#[ignore = "run by the step upgrade"]
 fn sites_of_two_releases_read_the_secret_of_one_file() {
     let previous = tool(OLDER_FORMAT).into_os_string();
     let dir = TempDir::new();

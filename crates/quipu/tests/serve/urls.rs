@@ -42,7 +42,7 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs openssl and redis-server"]
 fn migrations_use_tls_and_users_at_both_ends() {
     let (dir, port) = (TempDir::new(), free_ports());
     let (redis_tls, own_tls, second) = (port + 1, port + 2, port + 3);

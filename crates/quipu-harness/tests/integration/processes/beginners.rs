@@ -78,6 +78,7 @@ fn python(answer: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn mistakes_in_python_are_named() {
     let reply = "{'src': message['dest'], 'dest': message['src'], 'body': body}";
     let cases = [

@@ -1,19 +1,25 @@
 //! Partitions, kills, pauses, and nodes that exit by themselves.
 
 use std::fs;
+#[cfg(target_os = "linux")]
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quipu_harness::history::MistakeKind;
 use quipu_harness::world::World;
-use quipu_harness::world::process::{Launch, ProcessConfig, ProcessWorld};
+#[cfg(target_os = "linux")]
+use quipu_harness::world::process::Launch;
+use quipu_harness::world::process::{ProcessConfig, ProcessWorld};
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 use quipu_sim::{Fault, Partition, TraceKind};
 
-use super::{Folder, lives, next, only, read};
+#[cfg(target_os = "linux")]
+use super::lives;
+use super::{Folder, next, only, read};
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_ends_in_the_middle_is_told_and_the_others_go_on() {
     let folder = Folder::new();
     let mut world = folder.start(
@@ -69,6 +75,7 @@ fn add_and_settle(world: &mut ProcessWorld, client: u32) {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_healed() {
     let folder = Folder::new();
     let config = ProcessConfig { trace: true, ..folder.config(TELLER, 3) };
@@ -93,7 +100,9 @@ fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_h
     assert_eq!(faults, ["n2 cut off from n0, n1", "all partitions healed"]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs python3"]
 fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
     let folder = Folder::new();
     let mut world = folder.start("main(serve)", 2);
@@ -111,7 +120,9 @@ fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
     assert_eq!(world.finish(), []);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs python3"]
 fn a_paused_node_answers_once_it_goes_on() {
     let folder = Folder::new();
     let mut world = folder.start("main(serve)", 2);
@@ -133,6 +144,7 @@ fn a_paused_node_answers_once_it_goes_on() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn half_a_line_of_a_node_that_was_killed_is_nobodys_mistake_but_one_of_a_node_that_ended_is() {
     let folder = Folder::new();
     let script = r#"
@@ -157,6 +169,7 @@ main(handle)"#;
     assert_eq!(kinds, [("n1".to_owned(), MistakeKind::Garbage), ("n1".to_owned(), MistakeKind::Exited)]);
 }
 
+#[cfg(target_os = "linux")]
 fn settle(done: impl Fn() -> bool) {
     while !done() {
         std::thread::yield_now();
@@ -164,7 +177,9 @@ fn settle(done: impl Fn() -> bool) {
 }
 
 /// The direct child is a shell, and the node is the shell's child.
+#[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs python3"]
 fn faults_reach_a_program_behind_a_shell_wrapper() {
     let folder = Folder::new();
     let mut config = folder.config("print(os.getpid(), file=sys.stderr, flush=True)\nmain(serve)", 1);

@@ -22,6 +22,7 @@ def handle(message):
 main(handle)"#;
 
 #[test]
+#[ignore = "needs python3"]
 fn each_node_has_a_folder_of_its_own_which_outlives_the_process_but_not_the_run() {
     let folder = Folder::new();
     for _ in 0..2 {

@@ -13,6 +13,7 @@ use quipu_sim::{Fault, Partition};
 use super::{Folder, next, only, read};
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_in_another_language_answers_and_makes_no_mistakes() {
     let folder = Folder::new();
     let mut world = folder.start("main(serve)", 3);
@@ -28,6 +29,7 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_second_answer_and_one_to_an_earlier_request_are_passed_over() {
     let folder = Folder::new();
     let mut world = folder.start(
@@ -48,6 +50,7 @@ main(handle)"#,
 /// The node forwards the client's request and changes only the receiver. The other node sees the client's name as the
 /// sender, and answers the client.
 #[test]
+#[ignore = "needs python3"]
 fn a_message_is_from_whoever_wrote_it_whatever_name_it_bears() {
     let folder = Folder::new();
     let script = r#"
@@ -77,6 +80,7 @@ main(handle)"#;
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn replies_that_come_together_are_handed_out_without_waiting_for_anything_else() {
     let folder = Folder::new();
     let mut world = folder.start(
@@ -115,6 +119,7 @@ def handle(message):
 main(handle)"#;
 
 #[test]
+#[ignore = "needs python3"]
 fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
     let folder = Folder::new();
     let mut world = folder.start(STORE, 1);
@@ -150,6 +155,7 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
 
 /// A set of numbers kept as a bit mask, which is common in languages with integers of any size.
 #[test]
+#[ignore = "needs python3"]
 fn a_bit_mask_of_any_length_comes_back_from_the_store_as_it_was() {
     let folder = Folder::new();
     let script = r#"
@@ -177,6 +183,7 @@ main(handle)"#;
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_floods_its_stdout_does_not_stop_the_others() {
     let folder = Folder::new();
     let mut world = folder.start(

@@ -27,6 +27,7 @@ def handle(message):
 main(handle)"#;
 
 #[test]
+#[ignore = "needs python3"]
 fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same() {
     let folder = Folder::new();
     let mut world = folder.start(BABBLER, 1);
@@ -53,6 +54,7 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() {
     let folder = Folder::new();
     let config = ProcessConfig { like_maelstrom: true, ..folder.config(BABBLER, 1) };
@@ -72,6 +74,7 @@ fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() 
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_answer_to_a_client_that_has_given_up_is_a_late_reply_that_says_to_what() {
     let folder = Folder::new();
     let mut world = folder.start(
@@ -98,6 +101,7 @@ main(handle)"#,
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_reply_to_an_earlier_request_is_a_mistake_only_if_the_right_one_never_comes() {
     let folder = Folder::new();
     let mut world = folder.start(
@@ -124,6 +128,7 @@ main(handle)"#,
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
     let folder = Folder::new();
     let mut world = folder.start("main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))", 1);
@@ -138,6 +143,7 @@ fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
 
 /// The answer is late because the harness paused the node.
 #[test]
+#[ignore = "needs python3"]
 fn an_answer_that_is_late_because_its_node_was_paused_is_no_mistake() {
     let folder = Folder::new();
     let mut world = folder.start("main(serve)", 1);
@@ -152,6 +158,7 @@ fn an_answer_that_is_late_because_its_node_was_paused_is_no_mistake() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_reply_with_half_a_character_reaches_the_client_as_one_that_cannot_be_read() {
     let folder = Folder::new();
     let mut world = folder.start(r"main(lambda m: reply(m, {'type': 'echo_ok', 'echo': '\ud800'}))", 1);

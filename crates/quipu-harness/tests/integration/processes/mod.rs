@@ -120,6 +120,7 @@ fn only(mistakes: &[Mistake]) -> &Mistake {
 }
 
 /// True if the process is running. A zombie does not count as running.
+#[cfg(target_os = "linux")]
 fn lives(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

@@ -7,7 +7,9 @@ use quipu_harness::world::process::{Launch, LaunchError, ProcessWorld, StartErro
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 
-use super::{Folder, lives, next, only};
+#[cfg(target_os = "linux")]
+use super::lives;
+use super::{Folder, next, only};
 
 #[test]
 fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
@@ -36,6 +38,7 @@ fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
     let folder = Folder::new();
     let mut config = folder.config("main(lambda m: reply(m, {'type': 'echo_ok', 'echo': sys.argv[1:]}))", 1);
@@ -50,6 +53,7 @@ fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
 
 /// Maelstrom would ignore the node's `init_ok`, and end the run after ten seconds.
 #[test]
+#[ignore = "needs python3"]
 fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
     let folder = Folder::new();
     let config = folder.config(
@@ -66,6 +70,7 @@ fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_answers_init_otherwise_ends_the_set_up() {
     let folder = Folder::new();
     let config = folder.config("main(serve, lambda m: reply(m, {'type': 'ok'}))", 1);
@@ -78,6 +83,7 @@ fn a_node_that_answers_init_otherwise_ends_the_set_up() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_node_that_ends_before_init_ok_is_told_with_status_and_last_words() {
     let folder = Folder::new();
     let config = folder.config("sys.stderr.write('cannot find my config\\n'); sys.exit(3)", 1);
@@ -88,7 +94,9 @@ fn a_node_that_ends_before_init_ok_is_told_with_status_and_last_words() {
     assert!(example.ends_with("last lines on stderr:\n    cannot find my config"), "{example}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs python3"]
 fn a_world_that_is_dropped_leaves_no_process_behind() {
     let folder = Folder::new();
     let world = folder.start("main(serve)", 2);

@@ -55,6 +55,7 @@ fn a_clean_stop_hands_the_leadership_over() {
     until_logged(&voters.sites[one], "has no spare voter");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_leader_with_a_full_disk_resigns() {
     let voters = Voters::start();

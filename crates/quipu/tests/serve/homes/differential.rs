@@ -21,13 +21,13 @@ const SCRIPT: &str = "return(redis.call([[RPUSH]],KEYS[1],1))";
 const HASH: &str = "36f4ce6f547c528ffe9a69537ecfabec57288487";
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn random_pipelines_get_the_replies_of_redis_in_the_default_mode() {
     compare_random_pipelines("");
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn random_pipelines_get_the_replies_of_redis_in_strong_mode() {
     compare_random_pipelines("--consistency strong");
 }

@@ -6,7 +6,10 @@ use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 
-use super::{NOTHING, decided, fence, move_home};
+#[cfg(target_os = "linux")]
+use super::NOTHING;
+use super::{decided, fence, move_home};
+#[cfg(target_os = "linux")]
 use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::settings::refusal;
@@ -144,6 +147,7 @@ fn the_home_of_a_prefix_is_removed_from_any_site() {
     paris.client().expect(&[("QUIPU.HOME", "*[*[\"*\" \"paris\"]]"), ("INCR ids:next", ":1")]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     let (mut paris, tokyo, proxy) = behind_proxy("");
@@ -167,6 +171,7 @@ fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     assert_eq!(decided(&mut paris.client(), "LPOP jobs"), NOTHING);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs nats-server"]
 fn a_home_with_a_full_disk_moves_through_the_shared_log() {

@@ -100,7 +100,7 @@ fn keys_that_another_site_evicts_are_reported() {
 }
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs redis-server"]
 fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let redis = Redis::start_with(&["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
     let (site, proxy) = (Site::start("paris", ""), Proxy::slow(redis.port, 20, 200_000));

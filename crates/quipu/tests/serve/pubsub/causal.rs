@@ -117,7 +117,7 @@ fn check_order(mut publisher: Client, mut subscriber: Client, mut reader: Client
 }
 
 #[test]
-#[ignore = "needs NATS"]
+#[ignore = "needs nats-server"]
 fn a_message_follows_its_write_through_the_shared_log() {
     let nats = Nats::start();
     let (proxy, [paris, replica]) = with_replica(&nats, true);
@@ -130,7 +130,7 @@ fn a_message_follows_its_write_through_the_shared_log() {
 }
 
 #[test]
-#[ignore = "needs NATS"]
+#[ignore = "needs nats-server"]
 fn a_message_follows_its_write_to_another_holder_of_the_range() {
     let nats = Nats::start();
     let proxy = Proxy::slow(nats.port, 20, BYTES_PER_SECOND);

@@ -76,7 +76,7 @@ fn the_events_of_a_partition_arrive_once_when_it_ends() {
 }
 
 #[test]
-#[ignore = "needs NATS"]
+#[ignore = "needs nats-server"]
 fn a_read_replica_raises_the_events_in_the_shared_log() {
     let nats = Nats::start();
     let options = format!("{} --notify-keyspace-events EA --notify-remote-writes yes", nats.option());

@@ -232,7 +232,7 @@ fn echo_module() -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs Node"]
+#[ignore = "needs node"]
 fn a_wasi_host_runs_one_instance_after_another() {
     let project = Project::new("wasi");
     let mut host = project.host(&project.file("echo.wasm", echo_module()), 1);
@@ -244,7 +244,7 @@ fn a_wasi_host_runs_one_instance_after_another() {
 }
 
 #[test]
-#[ignore = "needs Node"]
+#[ignore = "needs node"]
 fn javascript_runs_on_the_virtual_clock_with_seeded_randomness() {
     let project = Project::new("javascript");
     let program = project.file("node.mjs", include_str!("tests/clocks.mjs"));
@@ -254,7 +254,7 @@ fn javascript_runs_on_the_virtual_clock_with_seeded_randomness() {
 }
 
 #[test]
-#[ignore = "needs Node"]
+#[ignore = "needs node"]
 fn javascript_can_block_and_its_escapes_are_named() {
     let project = Project::new("javascript-escapes");
     let cases = [
@@ -277,7 +277,7 @@ fn javascript_can_block_and_its_escapes_are_named() {
 }
 
 #[test]
-#[ignore = "needs Python"]
+#[ignore = "needs python3"]
 fn python_runs_threads_and_asyncio_on_the_virtual_clock() {
     let project = Project::new("python");
     let program = project.file("node.py", include_str!("tests/clocks.py"));
@@ -287,7 +287,7 @@ fn python_runs_threads_and_asyncio_on_the_virtual_clock() {
 }
 
 #[test]
-#[ignore = "needs Python"]
+#[ignore = "needs python3"]
 fn python_can_poll_and_its_escapes_are_named() {
     let project = Project::new("python-escapes");
     let mut cases = vec![
