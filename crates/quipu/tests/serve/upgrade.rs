@@ -65,12 +65,15 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
     sites
 }
 
-/// `cargo xtask test upgrade` names the latest release in `QUIPU_PREVIOUS`. Without it, this is a rolling restart.
+/// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, this is a rolling restart.
 #[test]
 fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
-    let previous = std::env::var_os("QUIPU_PREVIOUS");
-    let sites = upgrade(&previous.clone().unwrap_or_else(program), |_| {});
-    if previous.is_some() {
+    let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
+    let was_older = AtomicBool::new(false);
+    let sites = upgrade(&previous, |sites| {
+        was_older.fetch_or(writes_format(&sites[0], 5), Ordering::Relaxed);
+    });
+    if was_older.into_inner() {
         // The cluster lacks the modes of a new one.
         sites[1].until_reported("run `quipu home --for ");
     }

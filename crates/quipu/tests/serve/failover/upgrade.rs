@@ -28,7 +28,7 @@ fn a_directory_of_format_5_opens_and_elects() {
     others[0].client().expect(&[("SET new-lock other NX", "$-1"), ("SCARD tags", &tags)]);
 }
 
-/// `cargo xtask test upgrade` names the latest release in `QUIPU_PREVIOUS`. Without it, all sites are new.
+/// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, all sites are new.
 #[test]
 fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
@@ -43,6 +43,16 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     quipu(&others[0], "home tokyo");
     assert!(refuses(&others[0]));
     assert_eq!(decided(&mut paris.client(), "LPOP jobs"), "\"1\"");
+
+    // Releases from format 6 on vote, so the cluster first decides with voters of both releases.
+    if !is_older {
+        elect(&others[1]);
+        until_field(&paris, "home_spare_voters", "1");
+        quipu(&paris, "home paris");
+        assert_eq!(decided(&mut others[0].client(), "SETNX lock a"), ":1");
+        quipu(&paris, "home oslo");
+        assert_eq!(decided(&mut paris.client(), "SETNX lock b"), ":0");
+    }
 
     paris.stop();
     paris.restart();
