@@ -2,6 +2,10 @@
 # Starts a server with a Sentinel beside it. The first site is the master, and the others are its replicas.
 # Usage: sentinel.sh [PROGRAM [DOWN_AFTER_MILLISECONDS]]. The defaults are valkey-server and 1000. Needs Linux.
 set -eu
+if [ "$(uname)" != Linux ]; then
+    echo "$0 needs Linux, where all of 127.0.0.0/8 is loopback" >&2
+    exit 1
+fi
 program=${1:-valkey-server}
 down_after=${2:-1000}
 own=${QUIPU_SITE#n}
