@@ -194,8 +194,13 @@ pub(crate) fn availability(text: &str) -> Result<f64, String> {
     }
 }
 
-/// The arguments as a shell command, quoted where necessary. `$QUIPU_COMMAND` replaces the program's name: the alias
-/// `cargo quipu` sets it, because that build is not on the `PATH`.
+/// The command that starts this program. The alias `cargo quipu` sets `$QUIPU_COMMAND`, because its build is not on
+/// the `PATH`.
+pub(crate) fn program_name() -> String {
+    std::env::var("QUIPU_COMMAND").unwrap_or_else(|_| "quipu".to_owned())
+}
+
+/// The arguments as a shell command, quoted where necessary.
 pub(crate) fn as_typed(words: &[String]) -> String {
     let plain = |c: char| c.is_alphanumeric() || "-_./,:=+@%".contains(c);
     let typed = words.iter().map(|word| {
@@ -207,9 +212,9 @@ pub(crate) fn as_typed(words: &[String]) -> String {
     });
     let command = typed.collect::<Vec<_>>().join(" ");
 
-    match (std::env::var("QUIPU_COMMAND"), command.strip_prefix("quipu ")) {
-        (Ok(program), Some(arguments)) => format!("{program} {arguments}"),
-        _ => command,
+    match command.strip_prefix("quipu ") {
+        Some(arguments) => format!("{} {arguments}", program_name()),
+        None => command,
     }
 }
 

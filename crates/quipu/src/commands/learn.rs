@@ -14,6 +14,7 @@ use quipu_lessons::{LESSONS, Lab, Lesson, Report, find, plain};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, Paint, say, text_width};
+use crate::test_flags::program_name;
 use progress::Progress;
 
 /// Take the course on CRDTs and replication, in the terminal or browser.
@@ -164,7 +165,10 @@ fn list(progress: &Progress) {
     let done = progress.done();
     plain::index(text_width(), &|name| done.contains(name)).iter().for_each(say);
     say("");
-    say("`quipu learn NAME` shows a lesson. `quipu learn --open` opens the course in the browser.");
+    let quipu = program_name();
+    say(format!(
+        "`{quipu} learn NAME` shows a lesson. `{quipu} learn --open` opens the course in the browser."
+    ));
 }
 
 /// Writes the site. Prints the claims that were not confirmed, and the path of the index.

@@ -11,6 +11,7 @@ use quipu_harness::words::printable;
 use serde_json::{Value as Json, json};
 
 use crate::terminal::{Paint, complain, say};
+use crate::test_flags::program_name;
 
 /// Keeps the report of an attempt. A failure is only a warning, because the attempt has its verdict all the
 /// same.
@@ -51,9 +52,8 @@ pub(super) fn list(as_json: bool) {
         let last = load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
         say(format!("{:<3} {:<30} {last}", challenge.to_string(), challenge.title()));
     }
-    say(
-        "\nTest your program with `quipu challenge NUMBER --bin PROGRAM`.\nWithout --bin, Quipu's own solution runs.",
-    );
+    say(format!("\nTest your program with `{} challenge NUMBER --bin PROGRAM`.", program_name()));
+    say("Without --bin, Quipu's own solution runs.");
 }
 
 /// A result with its node and seed: `passed   my-counter, seed 7`.
