@@ -24,7 +24,6 @@ macro_rules! stand_ins {
         }
 
         impl $command {
-            #[expect(clippy::unused_self, reason = "the real command has this signature")]
             pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
                 Err(missing(concat!("quipu ", $name)))
             }
