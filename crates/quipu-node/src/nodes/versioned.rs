@@ -12,25 +12,27 @@
 //!
 //! # Why reads are fresh
 //! 1. Every successful CAS raises one version and keeps the other entries. So the maps form one sequence, in which
-//!    versions only grow and no map occurs twice. A CAS from a stale map fails.
+//!    versions only grow and no map occurs twice. In the store's one order, only one CAS can replace a given map.
 //! 2. Suppose that an add is acknowledged before a read begins. The add is then in some map M, and in all later ones.
 //! 3. The read's version did not exist when M was written, so neither M nor an earlier map has reached it.
 //! 4. The read is answered from a map that has reached its version. That map is later than M, and includes the add.
 //!
 //! The new version is the read's *fence*, and step 3 needs it to be unique. A CAS from a value to itself changes
-//! nothing, so the store may run it on a stale state. A unique write to another key is enough for Maelstrom's store,
-//! but sequential consistency allows a store to order that write, and the read after it, before the add.
+//! nothing, so the store may run it on a stale state. Other solutions write to a second key before they read. That is
+//! enough for Maelstrom's store, but sequential consistency allows a store to order both before the add.
 //!
 //! # Why adds count exactly once
 //! An entry holds a running total, not a delta, and replaces only a lower version. So a retry cannot count an add
 //! twice, and a late or duplicated CAS cannot overwrite a newer map. An add is acknowledged only when it is in the
 //! store. A restarted node therefore needs no state: it starts a new session, and its old entry stays in the sum.
+//! A session's name must never repeat, or an old version would confirm a new request; so it includes a random number.
 //! Partitions between nodes have no effect, because nodes talk only to the store.
 //!
 //! # Cost
 //! A request takes at least two round trips to the store, and the map grows by one entry per session. All requests
-//! compete for one key, so some time out if there are many nodes or the store is slow. [`chain`](super::chain) is the
-//! fast version: one node batches the requests of all. Its source is in `crates/quipu-node/src/nodes/chain/`.
+//! compete for one key, so some time out if there are many nodes, and all do if a round trip exceeds 500 ms.
+//! [`chain`](super::chain) is the fast version: one node batches the requests of all. Its source is in
+//! `crates/quipu-node/src/nodes/chain/`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -115,6 +117,7 @@ async fn publish(kv: &impl Kv, session: &str, entry: Entry, attempts: u32) -> Re
         }
 
         // A conflict and a timeout need the same handling: read again, and check the version.
+        // With `true`, the CAS creates the key if it is missing.
         entries.insert(session.into(), entry);
         if kv.compare_and_swap(KEY, old, encode(&entries), true).await.is_ok() {
             return Ok(sum(&entries));
