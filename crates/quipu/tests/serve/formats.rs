@@ -114,6 +114,12 @@ fn check_link(set: &Path) {
     // This is the last change of the link.
     site.client().until("HGET cart note", |reply| reply == "\"fragile\"");
     site.client().until("GET city", |reply| reply == "\"paris\"");
+    // The site adopts the recorded clocks of its peers, by which a field with a TTL of 1 ms may not have expired.
+    let mut client = site.client();
+    for database in [0, 2] {
+        client.call(&format!("SELECT {database}"));
+        client.until("HEXISTS session gone", |reply| reply == ":0");
+    }
     expect_replies(&site, &set.join("link-replies"));
 }
 

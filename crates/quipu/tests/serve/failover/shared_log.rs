@@ -57,6 +57,8 @@ fn each_range_elects_and_one_witness_serves_all() {
     bob.client().expect(&[(&format!("FUNCTION LOAD {library}"), "\"l\"")]);
     assert!(bob.client().call(&format!("FUNCTION LOAD {library}")).contains("already exists"));
     for key in KEYS {
+        // A new server redirects clients until it has announced its ranges.
+        bob.client().until(&format!("EXISTS {key}"), |reply| reply == ":0");
         bob.client().expect(&[(&format!("FCALL take 1 {key}"), ":1")]);
     }
     ann.kill();
