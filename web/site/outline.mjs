@@ -1,7 +1,7 @@
 // @ts-check
 // The order of the course: that of `quipu learn`, whose lessons are in `crates/quipu-lessons/src/lesson.rs`.
 //
-// An item is a task (a folder of `web/tasks`) or, if there is no such task, a lesson.
+// An item is a task (a folder of `crates/quipu-lessons/tasks`) or, if there is no such task, a lesson.
 
 /** @type {{ id: string, title: string, about: string, items: string[] }[]} */
 export const PARTS = [

@@ -1,5 +1,5 @@
 // @ts-check
-// Tasks are folders of `web/tasks`, and lessons rows of a table in Rust. This module reads both, for the page and for tests.
+// Tasks are folders of `crates/quipu-lessons/tasks`, and lessons rows of a table in Rust. This module reads both, for the page and for tests.
 
 import { readFileSync, readdirSync } from "node:fs";
 import { basename, extname, join } from "node:path";
@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 
 import { PARTS } from "./outline.mjs";
 
-const FOLDER = fileURLToPath(new URL("../tasks", import.meta.url));
+const FOLDER = fileURLToPath(new URL("../../crates/quipu-lessons/tasks", import.meta.url));
 const LESSONS = new URL("../../crates/quipu-lessons/src/lesson.rs", import.meta.url);
 /** @type {Record<string, string>} */
 const LANGUAGES = { ".js": "javascript", ".py": "python", ".go": "go", ".rs": "rust" };

@@ -39,7 +39,7 @@ export interface Poster {
   replies: any[];
 }
 
-/** A folder of `web/tasks`. The texts are HTML. */
+/** A folder of `crates/quipu-lessons/tasks`. The texts are HTML. */
 export interface Task {
   /** The directory, and the key of saved progress. Addresses with it keep working. */
   name: string;
