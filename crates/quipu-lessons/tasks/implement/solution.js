@@ -35,5 +35,9 @@ async function node(event, cx) {
     case "read":
       cx.reply(event, { type: "read_ok", value: value(s.counts) });
       break;
+    // The check of the laws calls `merge` with this request.
+    case "combine":
+      cx.reply(event, { type: "combine_ok", value: merge(event.a, event.b) });
+      break;
   }
 }

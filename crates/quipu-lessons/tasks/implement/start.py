@@ -31,3 +31,7 @@ async def node(event, cx):
             cx.reply(event, {"type": "add_ok"})
         case "read":
             cx.reply(event, {"type": "read_ok", "value": value(s["counts"])})
+        # The check of the laws calls `merge` with this request.
+        case "combine":
+            merged = merge(event["a"], event["b"])
+            cx.reply(event, {"type": "combine_ok", "value": merged})

@@ -19,35 +19,36 @@ function mergeStatus(a, b) {
   return order.indexOf(b) > order.indexOf(a) ? b : a;
 }
 
-function merge(a, b) {
-  return {
-    likes: mergeLikes(a.likes, b.likes),
-    title: mergeTitle(a.title, b.title),
-    status: mergeStatus(a.status, b.status),
-  };
-}
+const MERGES = { likes: mergeLikes, title: mergeTitle, status: mergeStatus };
 
 async function node(event, cx) {
   const s = cx.state;
   switch (event.type) {
     case "start":
-      s.post = { likes: {}, title: { time: 0, text: "" }, status: "draft" };
+      s.counts = Object.fromEntries(cx.nodes.map((n) => [n, 0]));
       cx.after(200, "tell");
       break;
     case "timer":
       for (const peer of cx.peers)
-        cx.send(peer, { type: "merge", post: s.post });
+        cx.send(peer, { type: "merge", counts: s.counts });
       cx.after(200, "tell");
       break;
     case "merge":
-      s.post = merge(s.post, event.post);
+      s.counts = mergeLikes(s.counts, event.counts);
       break;
     case "add":
-      s.post.likes[cx.me] = (s.post.likes[cx.me] ?? 0) + event.delta;
+      s.counts[cx.me] += event.delta;
       cx.reply(event, { type: "add_ok" });
       break;
     case "read":
-      cx.reply(event, { type: "read_ok", value: sum(s.post.likes) });
+      cx.reply(event, { type: "read_ok", value: sum(s.counts) });
+      break;
+    // The check of the laws calls the merges with this request.
+    case "combine":
+      cx.reply(event, {
+        type: "combine_ok",
+        value: MERGES[event.field](event.a, event.b),
+      });
       break;
   }
 }

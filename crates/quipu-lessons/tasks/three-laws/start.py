@@ -18,31 +18,29 @@ def merge_status(a, b):
 
 
 # The rest is complete.
-def merge(a, b):
-    return {
-        "likes": merge_likes(a["likes"], b["likes"]),
-        "title": merge_title(a["title"], b["title"]),
-        "status": merge_status(a["status"], b["status"]),
-    }
+MERGES = {"likes": merge_likes, "title": merge_title, "status": merge_status}
 
 
 async def node(event, cx):
     s = cx.state
     match event["type"]:
         case "start":
-            title = {"time": 0, "text": ""}
-            s["post"] = {"likes": {}, "title": title, "status": "draft"}
+            s["counts"] = {n: 0 for n in cx.nodes}
             cx.after(200, "tell")
         case "timer":
             for peer in cx.peers:
-                cx.send(peer, {"type": "merge", "post": s["post"]})
+                cx.send(peer, {"type": "merge", "counts": s["counts"]})
             cx.after(200, "tell")
         case "merge":
-            s["post"] = merge(s["post"], event["post"])
+            s["counts"] = merge_likes(s["counts"], event["counts"])
         case "add":
-            likes = s["post"]["likes"]
-            likes[cx.me] = likes.get(cx.me, 0) + event["delta"]
+            s["counts"][cx.me] += event["delta"]
             cx.reply(event, {"type": "add_ok"})
         case "read":
-            likes = sum(s["post"]["likes"].values())
-            cx.reply(event, {"type": "read_ok", "value": likes})
+            cx.reply(
+                event, {"type": "read_ok", "value": sum(s["counts"].values())}
+            )
+        # The check of the laws calls the merges with this request.
+        case "combine":
+            value = MERGES[event["field"]](event["a"], event["b"])
+            cx.reply(event, {"type": "combine_ok", "value": value})
