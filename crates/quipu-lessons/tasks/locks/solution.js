@@ -75,7 +75,8 @@ async function node(event, cx) {
     }
     case "add": {
       const value = await ADD[approach](cx, counter, event.delta);
-      cx.reply(event, { type: "add_ok", value });
+      if (event.counter) cx.reply(event, { type: "add_ok", value });
+      else cx.reply(event, { type: "add_ok" });
       break;
     }
     case "read": {

@@ -70,7 +70,10 @@ async def node(event, cx):
                 counts[n] = max(counts.get(n, 0), count)
         case "add":
             value = await ADD[approach](cx, counter, event["delta"])
-            cx.reply(event, {"type": "add_ok", "value": value})
+            if "counter" in event:
+                cx.reply(event, {"type": "add_ok", "value": value})
+            else:
+                cx.reply(event, {"type": "add_ok"})
         case "read":
             if approach == "crdt":
                 value = sum(cx.state.get(counter, {}).values())
