@@ -24,7 +24,7 @@ export const stdio = {
   setup(build) {
     build.onResolve({ filter: /^quipu:stdio$/ }, ({ path }) => ({ path, namespace: "stdio" }));
     build.onLoad({ filter: /.*/, namespace: "stdio" }, async () => {
-      const { script } = await bundle("engine/stdio.js", { platform: "node" });
+      const { script } = await bundle("../crates/quipu-lessons/runtimes/js/runtime/stdio.js", { platform: "node", globalName: "quipuRuntime" });
       return { contents: script, loader: "text" };
     });
   },

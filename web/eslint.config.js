@@ -8,6 +8,4 @@ export default [
     languageOptions: { globals: { ...globals.browser, ...globals.node, ...globals.worker } },
     rules: { "no-unused-vars": ["error", { argsIgnorePattern: "^_", varsIgnorePattern: "^_", destructuredArrayIgnorePattern: "^_" }] },
   },
-  // The learner's function stands above this text in a downloaded program.
-  { files: ["engine/stdio.js"], languageOptions: { globals: { node: "readonly" } } },
 ];

@@ -3,7 +3,7 @@
 //
 // In all generators here, `yield` means `await`.
 
-import { Task } from "./task.js";
+import { Task } from "../../crates/quipu-lessons/runtimes/js/runtime/task.js";
 
 /** @typedef {(...args: any[]) => Generator<any, any, any>} Body The generator that replaces a function. */
 /** @typedef {"next" | "throw" | "return"} Method */

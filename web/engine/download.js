@@ -1,12 +1,16 @@
 // Makes a program for `quipu test --bin` from the source of a node: the source, followed by the runtime.
 
-import nodePython from "./node.py";
+import nodePython from "../../crates/quipu-lessons/runtimes/python/runtime/member.py";
 import stdioGo from "./stdio.go";
-import stdioPython from "./stdio.py";
+import stdioPython from "../../crates/quipu-lessons/runtimes/python/runtime/stdio.py";
 import stdioJavaScript from "quipu:stdio";
 
 const HEADS = { javascript: "#!/usr/bin/env node\n", python: "#!/usr/bin/env python3\n", go: "" };
-const RUNTIMES = { javascript: stdioJavaScript, python: `${nodePython}\n\n${stdioPython}`, go: stdioGo };
+const RUNTIMES = {
+  javascript: `${stdioJavaScript}quipuRuntime.serve(() => node);\n`,
+  python: `${nodePython}\n\n${stdioPython.replace(/^from member import .*\n/m, "")}\n\nserve(lambda: node)\n`,
+  go: stdioGo,
+};
 
 /** Returns the program. In Rust, the runtime is the crate `quipu-maelstrom`. */
 export function download(source, language) {

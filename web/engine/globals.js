@@ -3,7 +3,7 @@
 //
 // They work as usual, but in virtual time and from the seed of the run.
 
-import { Task } from "./task.js";
+import { Task } from "../../crates/quipu-lessons/runtimes/js/runtime/task.js";
 
 /**
  * @typedef {object} Member The parts of a node that its globals use: see `member.js`.

@@ -1,9 +1,9 @@
 // Runs learners' nodes in Python, with Pyodide. `sandbox.py` is the other side.
 
 import { MemoryLimit, closePython } from "./guard.js";
-import { generator } from "./random.js";
+import { generator } from "../../crates/quipu-lessons/runtimes/js/runtime/random.js";
 import { SourceError } from "./rewrite.js";
-import nodeRuntime from "./node.py";
+import nodeRuntime from "../../crates/quipu-lessons/runtimes/python/runtime/member.py";
 import sandbox from "./sandbox.py";
 
 const VERSION = "0.28.3";

@@ -6,10 +6,10 @@ import * as coroutines from "./coroutines.js";
 import { GLOBAL_NAMES, globalsOf } from "./globals.js";
 import { MemoryLimit, allocate, closeWorker, countingConstructors, foreignNames, isOfLanguage, sized } from "./guard.js";
 import { copyOf } from "./laws.js";
-import { CLASSES, Member } from "./member.js";
-import { line as shown } from "./plain.js";
+import { CLASSES, Member } from "../../crates/quipu-lessons/runtimes/js/runtime/member.js";
+import { line as shown } from "../../crates/quipu-lessons/runtimes/js/runtime/plain.js";
 import { SourceError, rewrite } from "./rewrite.js";
-import { Task, awaited } from "./task.js";
+import { Task, awaited } from "../../crates/quipu-lessons/runtimes/js/runtime/task.js";
 
 const FILE = "your-node.js";
 

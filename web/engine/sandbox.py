@@ -1,4 +1,4 @@
-# Compiles a learner's source for the simulator, in Pyodide. The global `runtime` is the text of `node.py`.
+# Compiles a learner's source for the simulator, in Pyodide. The global `runtime` is the text of `member.py`.
 
 import ast
 import builtins
@@ -114,11 +114,11 @@ class Instrument(ast.NodeTransformer):
 # `dataclasses` looks up the module of a class.
 sys.modules["node"] = types.ModuleType("node")
 
-RUNTIME = compile(runtime, "node.py", "exec")
+RUNTIME = compile(runtime, "member.py", "exec")
 
 
 def own_runtime():
-    """Returns the names of `node.py`, evaluated anew. Nodes could share state in its classes, instead of sending messages."""
+    """Returns the names of `member.py`, evaluated anew. Nodes could share state in its classes, instead of sending messages."""
     names = {}
     exec(RUNTIME, names)
     return names

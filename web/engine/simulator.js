@@ -3,7 +3,7 @@
 import * as module from "../module/quipu_web.js";
 import { observeMerge } from "./merges.js";
 import { Nodes } from "./nodes.js";
-import { snapshot } from "./plain.js";
+import { snapshot } from "../../crates/quipu-lessons/runtimes/js/runtime/plain.js";
 import * as python from "./python.js";
 import { assess } from "./requirements.js";
 import { Program, problemOf } from "./runtime.js";

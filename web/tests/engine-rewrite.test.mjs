@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { setImmediate as idle } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 
-import { generator } from "../engine/random.js";
+import { generator } from "../../crates/quipu-lessons/runtimes/js/runtime/random.js";
 import { calls } from "./engine.mjs";
 
 /** Returns what a program passes to `log` in Node. */

@@ -36,7 +36,7 @@ export function awaited(line, value) {
 }
 
 /**
- * Registers a callback for the moment at which the queue stops being empty. In a downloaded program, native
+ * Registers a callback for the moment at which the queue stops being empty. Outside the browser, native
  * promises add jobs between steps.
  * @param {() => void} callback
  */

@@ -1,20 +1,20 @@
-// The world of a downloaded program: Maelstrom's protocol, one JSON message per line on stdin and stdout.
-//
-// `node` is the learner's function, which stands above this text in the program.
+// The world of a program: Maelstrom's protocol, one JSON message per line on stdin and stdout.
 
+import { Console } from "node:console";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
-import { Member } from "./member.js";
+import { Member, errorName } from "./member.js";
 import { whenJobsWait } from "./task.js";
 
 const ANSWER_WITHIN = 1000;
 const DISK = "node.json";
-const CODES = { 0: "timeout", 20: "key-does-not-exist", 21: "key-already-exists", 22: "precondition-failed" };
 
 let member = null;
 let identity = null;
 let count = 0;
+/** The messages that arrived before `init`. */
+const early = [];
 const requests = new Map();
 const questions = new Set();
 
@@ -51,27 +51,42 @@ function answer(question, error, value) {
   if (questions.delete(question)) member.answer(now(), question, error, value);
 }
 
-/** The node starts with the first message after `init`. Before, others may not be ready for its messages. */
-function start() {
+function start(load, { src, body }) {
+  identity = { me: body.node_id, nodes: body.node_ids };
+  const node = load();
+  write(src, { type: "init_ok", in_reply_to: body.msg_id });
   member = new Member({ node: () => node }, host, { ...identity, seed: Math.floor(Math.random() * 2 ** 32) });
   member.start(now(), existsSync(DISK) ? JSON.parse(readFileSync(DISK, "utf8")) : null);
+  early.splice(0).forEach(receive);
 }
 
-whenJobsWait(() => queueMicrotask(() => member.resume(now())));
-
-createInterface({ input: process.stdin }).on("line", (text) => {
-  const { src, body } = JSON.parse(text);
+function receive({ src, body }) {
+  if (identity.nodes.includes(src)) return member.peer(now(), src, body);
   const { msg_id, in_reply_to, ...content } = body;
-  if (body.type === "init") {
-    identity = { me: body.node_id, nodes: body.node_ids };
-    return write(src, { type: "init_ok", in_reply_to: msg_id });
-  }
-  if (!member) start();
-  if (identity.nodes.includes(src)) return member.peer(now(), src, content);
   if (in_reply_to !== undefined) {
-    const error = body.type === "error" ? (CODES[body.code] ?? "unavailable") : null;
+    const error = body.type === "error" ? errorName(body.code) : null;
     return answer(in_reply_to, error, error ? body.text : body.value);
   }
   requests.set(++count, { src, msg_id });
   member.request(now(), count, content);
-});
+}
+
+/**
+ * Runs a node until stdin ends.
+ * @param {() => Function} load returns the learner's function
+ */
+export function serve(load) {
+  // Stdout is the network.
+  globalThis.console = new Console(process.stderr);
+  whenJobsWait(() => queueMicrotask(() => member.resume(now())));
+  process.on("unhandledRejection", (error) => member.rejected(now(), error));
+
+  const lines = createInterface({ input: process.stdin });
+  lines.on("close", () => process.stdout.write("", () => process.exit()));
+  lines.on("line", (text) => {
+    const message = JSON.parse(text);
+    if (member) receive(message);
+    else if (message.body.type === "init") start(load, message);
+    else early.push(message);
+  });
+}

@@ -1,6 +1,6 @@
 // One node: passes events to the learner's function, and offers it a context.
 //
-// The same code runs in the simulator (`runtime.js`) and in downloaded programs (`stdio.js`).
+// The same code runs in the browser's simulator and, with `stdio.js`, as a program.
 
 import { copy, line, snapshot } from "./plain.js";
 import { generator } from "./random.js";
@@ -23,7 +23,7 @@ import { Task, dropJobs, runJobs } from "./task.js";
 const ROUNDS_MAX = 1_000_000;
 
 /**
- * The error of a key-value service. `code` tells the caller what to do.
+ * The error of a key-value service, or of a call to another node. `code` tells the caller what to do.
  *
  * These errors are a normal part of a run. They are not made by `Error`, because a stack is expensive.
  */
@@ -32,7 +32,7 @@ export class ServiceError {
   /** The line of the `await` that received it. */
   line = null;
 
-  /** `call` is the name of the call that failed: "read", "write" or "cas". */
+  /** `call` is the name of the call that failed: "read", "write", "cas" or "rpc". */
   constructor(code, text, call) {
     this.code = code;
     this.message = text;
@@ -53,6 +53,17 @@ const MISSING = "key-does-not-exist";
 /** The symbol under which a request's event holds its number. */
 const REQUEST = Symbol("request");
 
+/** The symbol under which the event of another node's `rpc` holds its `msg_id`. */
+const CALL = Symbol("call");
+
+const ERROR_NAMES = { 0: "timeout", 20: MISSING, 21: "key-already-exists", 22: "precondition-failed" };
+
+/**
+ * Returns the `code` of a `ServiceError` for one of Maelstrom's error codes.
+ * @param {number} code
+ */
+export const errorName = (code) => ERROR_NAMES[code] ?? "unavailable";
+
 /** One node, from its start to its crash. */
 export class Member {
   now = 0;
@@ -61,6 +72,8 @@ export class Member {
   #node;
   #waiting = new Map();
   #timers = new Map();
+  #calls = new Map();
+  #lastCall;
 
   /**
    * @param {{ node: (member: Member) => Function }} program
@@ -90,6 +103,11 @@ export class Member {
   }
 
   peer(now, from, message) {
+    if (message.in_reply_to !== undefined) return this.#step(now, () => this.#returned(message));
+    if (message.msg_id !== undefined) {
+      message[CALL] = message.msg_id;
+      delete message.msg_id;
+    }
     message.from = from;
     this.#step(now, this.#node, message, this.cx);
   }
@@ -119,6 +137,30 @@ export class Member {
     return task;
   }
 
+  /**
+   * Sends a message to another node, and waits for its reply.
+   * @param {string} to
+   * @param {object} message
+   * @param {number} timeout in milliseconds
+   */
+  rpc(to, message, timeout) {
+    // The first number is random, so that a reply to a call from before a crash matches no new call.
+    this.#lastCall ??= Math.floor(this.random() * 2 ** 30);
+    const [number, task] = [++this.#lastCall, new Task()];
+    this.cx.send(to, { ...message, msg_id: number });
+    this.#calls.set(number, task);
+    this.cx.sleep(timeout).then(() => this.#returned({ type: "error", code: 0, text: "no answer in time", in_reply_to: number }));
+    return task;
+  }
+
+  /** Ends a call. A late or repeated reply is dropped. */
+  #returned({ in_reply_to, ...body }) {
+    const task = this.#calls.get(in_reply_to);
+    this.#calls.delete(in_reply_to);
+    if (body.type === "error") task?.reject(new ServiceError(errorName(body.code), body.text, "rpc"));
+    else task?.resolve(body);
+  }
+
   wake(ms, wake) {
     if (!(ms >= 0)) throw new TypeError(`A time in milliseconds must be a number, but it is ${ms}.`);
     // At least 1 ms, so that time passes in every loop.
@@ -128,6 +170,15 @@ export class Member {
   /** Runs the jobs of promises that were settled between steps. */
   resume(now) {
     this.#step(now, () => {});
+  }
+
+  /**
+   * Handles the error of a native promise that nothing waits for.
+   * @param {number} now
+   * @param {unknown} error
+   */
+  rejected(now, error) {
+    this.#step(now, () => this.#failed(error));
   }
 
   log(items) {
@@ -214,10 +265,20 @@ class Context {
     this.#host.send(to, copy(message, "message"));
   }
 
+  /**
+   * Sends a message to another node, and returns the body with which that node calls `reply`. Throws a `ServiceError`
+   * if the body is an error, or if none arrives within `timeout` milliseconds.
+   * @param {string} to
+   * @param {object} message
+   */
+  rpc(to, message, { timeout = 1000 } = {}) {
+    return this.#member.rpc(to, message, timeout);
+  }
+
   /** Answers a client's request, or sends a message back to the node that an event came from. */
   reply(event, body) {
     const request = event[REQUEST];
-    if (request === undefined) return this.send(event.from, body);
+    if (request === undefined) return this.send(event.from, event[CALL] === undefined ? body : { ...body, in_reply_to: event[CALL] });
     if (!this.isOpen(request)) throw new Error(`The request \`${event.type}\` was already answered.`);
     this.#host.reply(request, copy(body, "reply"));
     this.#answered.add(request);

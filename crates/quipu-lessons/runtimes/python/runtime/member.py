@@ -1,6 +1,6 @@
 # The runtime of a node: passes events to the coroutine `node(event, cx)` and offers it a context.
 #
-# The same code runs in the simulator and, with `stdio.py`, in downloaded programs.
+# The same code runs in the browser's simulator and, with `stdio.py`, as a program.
 
 import asyncio as _asyncio
 import collections as _collections
@@ -8,17 +8,23 @@ import json as _json
 
 
 class ServiceError(Exception):
-    """The error of a key-value service. `code` tells the caller what to do."""
+    """The error of a key-value service, or of a call to another node. `code` tells the caller what to do."""
 
     def __init__(self, code, text, call):
         super().__init__(text)
         self.code, self.call = code, call
 
 
-class Event(dict):
-    """An event of the node. `request` is the number of a client's request."""
+def error_name(code: int) -> str:
+    """Returns the `code` of a `ServiceError` for one of Maelstrom's error codes."""
+    names = {0: "timeout", 20: "key-does-not-exist", 21: "key-already-exists", 22: "precondition-failed"}
+    return names.get(code, "unavailable")
 
-    request = None
+
+class Event(dict):
+    """An event of the node. `request` is the number of a client's request, `call` that of another node's `rpc`."""
+
+    request = call = None
 
 
 class _Loop(_asyncio.AbstractEventLoop):
@@ -110,6 +116,7 @@ class Member:
         self.node, self.host, self.now = node, host, 0
         self.cx, self.loop = Context(self, me, nodes, draw), _Loop(self)
         self.waiting, self.timers, self.answered = {}, {}, set()
+        self.calls, self.last_call = {}, None
 
     def start(self, now, recovered):
         self.step(now, self.handle, {"type": "start", "recovered": recovered})
@@ -118,7 +125,27 @@ class Member:
         self.step(now, self.handle, body, number)
 
     def peer(self, now, sender, body):
-        self.step(now, self.handle, {**body, "from": sender})
+        if "in_reply_to" in body:
+            self.step(now, self.returned, body.pop("in_reply_to"), body)
+        else:
+            call = body.pop("msg_id", None)
+            self.step(now, self.handle, {**body, "from": sender}, None, call)
+
+    def rpc(self, to: str, message: dict, timeout: float) -> _asyncio.Future:
+        # The first number is random, so that a reply to a call from before a crash matches no new call.
+        number = self.last_call = (self.last_call or int(self.cx.random() * 2**30)) + 1
+        self.cx.send(to, {**message, "msg_id": number})
+        self.calls[number] = self.loop.create_future()
+        self.wake(timeout, lambda: self.returned(number, {"type": "error", "code": 0, "text": "no answer in time"}))
+        return self.calls[number]
+
+    def returned(self, number: int, body: dict) -> None:
+        """Ends a call. A late or repeated reply is dropped."""
+        if number in self.calls:
+            error = None
+            if body["type"] == "error":
+                error = ServiceError(error_name(body.get("code")), body.get("text"), "rpc")
+            _settle(self.calls.pop(number), body, error)
 
     def timer(self, now, number):
         self.step(now, self.timers.pop(number))
@@ -136,9 +163,9 @@ class Member:
         for task in self.loop.run(callback, *args):
             self.failed(task.exception(), getattr(task, "event", None))
 
-    def handle(self, body, request=None):
+    def handle(self, body, request=None, call=None):
         event = Event(body)
-        event.request = request
+        event.request, event.call = request, call
         coroutine = self.node(event, self.cx)
         # A function without `async` has ended already.
         if _asyncio.iscoroutine(coroutine):
@@ -183,10 +210,17 @@ class Context:
             raise ValueError('A message needs a `type`, for example `{"type": "merge"}`.')
         self._host.send(to, _json.dumps(message))
 
+    async def rpc(self, to: str, message: dict, timeout: float = 1000) -> dict:
+        """Sends a message to another node, and returns the body with which that node calls `reply`.
+
+        Raises a `ServiceError` if the body is an error, or if none arrives within `timeout` milliseconds.
+        """
+        return await self._member.rpc(to, message, timeout)
+
     def reply(self, event, body):
         """Answers a client's request, or sends a message back to the node that an event came from."""
         if event.request is None:
-            return self.send(event["from"], body)
+            return self.send(event["from"], body if event.call is None else {**body, "in_reply_to": event.call})
         if event.request in self._member.answered:
             raise ValueError(f"The request `{event['type']}` was already answered.")
         self._host.reply(event.request, _json.dumps(body))
