@@ -46,44 +46,8 @@
 //! - For both: the table of error codes, [`ERROR_CODES`].
 //!
 //! # Requests
-//! Maelstrom documents the messages of its own workloads. This table has the others, and transactions. Each body also
-//! has a `type`.
-//!
-//! | workload | request | reply |
-//! |---|---|---|
-//! | `or-set` | `add {element}`, `remove {element}` | `add_ok` and `remove_ok`, both with `{added, removed}` |
-//! | | `read` | `read_ok {value: [element, ...]}` |
-//! | `mv-register` | `write {value, context}`; without `context`, all that the node has is replaced | `write_ok {added, removed}` |
-//! | | `read` | `read_ok {values: [value, ...], context}`; clients return `context` unchanged |
-//! | `cart` | `add_item {product, quantity}`, `set_quantity {product, quantity}`, `remove_item {product}`, `checkout` | the same with `_ok`, `{added, removed}` |
-//! | | `read` | `read_ok {lines: {product: quantity, ...}}` |
-//! | `bounded-counter` | `add {delta}`; a negative one sells, and may be refused with error 11 or 22 | `add_ok` |
-//! | | `read` | `read_ok {value}` |
-//! | `counters` | `count {key, delta}`; 0 reads, and a negative delta that leads below zero is refused with error 22 | `read_ok {value}`: the counter's new value |
-//! | `text` | `insert {position, text}`, in characters as this node has the text; beyond its end: error 22 | `insert_ok {after, before}`: the characters on both sides, or null |
-//! | | `delete {position, length}` | `delete_ok {text}`: what was deleted |
-//! | | `read` | `read_ok {text}` |
-//! | `txn-list-append` | `txn {txn: [["r", key, null], ["append", key, element], ...]}` | `txn_ok {txn}`: the same operations, in which each read has the list, or null |
-//! | `txn-rw-register` | `txn {txn: [["r", key, null], ["w", key, value], ...]}` | `txn_ok {txn}`: the same operations, in which each read has the value, or null |
-//!
-//! A node may refuse a transaction with error 30. Then none of its writes may ever be visible.
-//!
-//! `lin-kv` and `kafka` have Maelstrom's messages. In `kafka`, a client reads a log from the message after its committed
-//! offset on. A negative committed offset means that there is none.
-//!
-//! `added` and `removed` are lists of strings: the names of the changes that a request made, and of those that it
-//! removed or replaced. Clients may ignore them. A checker derives from them what must be present at the end, and
-//! requires:
-//! - An acknowledged `add`, `write`, `add_item` or `set_quantity` makes one change with a name that no other change
-//!   ever has, even if the element or product was present before. Only a quantity of 0 needs no name.
-//! - `remove`, `set_quantity`, `remove_item`, `checkout`, and `write` without `context` name every change that the node
-//!   has of what they remove. This includes everything that the node has acknowledged or shown since it started, unless
-//!   it was removed elsewhere.
-//! - Changes that `add` and `add_item` name as removed become part of the new change and are removed with it.
-//! - `insert` and `delete` take effect exactly at the requested place. `delete` removes exactly `length` characters, or
-//!   answers with error 22.
-//! - After an error reply, a node no longer works on the request. A restarted node does not resume the requests that it
-//!   received before its restart.
+//! `docs/harness/messages.md` in Quipu's repository shows the JSON of every workload and service, and what the checkers
+//! require of each reply. [`Request`] and [`Reply`] are their decoded forms.
 //!
 //! # How one `add` travels
 //!

@@ -18,6 +18,7 @@ mod kafka;
 mod last_read;
 mod lin_kv;
 mod lock;
+pub mod messages;
 mod mv_register;
 mod or_set;
 mod queue;
