@@ -21,6 +21,8 @@ mod searching;
 mod serving;
 mod stored;
 mod usage;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod virtual_native;
 mod virtual_programs;
 mod virtual_runs;
 #[cfg(not(feature = "server"))]

@@ -15,6 +15,7 @@
 //! | `node` | one life of a node: its input, its deadline and its steps |
 //! | `log` | its stderr |
 //! | `quota` | the limits on a node's output |
+//! | `inspect` | the memory limit of a native program, and the reason why it hangs |
 //! | `scheduler` | the virtual clock, and the order of steps |
 //! | `affinity` | keeps a run on one core |
 //! | `escape` | the report about a program that cannot be simulated |
@@ -25,6 +26,7 @@
 mod affinity;
 mod escape;
 mod host;
+mod inspect;
 mod log;
 mod node;
 mod program;

@@ -10,6 +10,7 @@ use quipu_node::Time;
 
 use super::escape::Escape;
 use super::host::{Host, Received};
+use super::inspect::Inspector;
 use super::log::Log;
 use super::program::Program;
 use super::protocol::{self, Line, Outcome};
@@ -42,6 +43,7 @@ pub(super) struct Node {
     inbox: VecDeque<Vec<u8>>,
     deadline: Option<Time>,
     quota: Quota,
+    inspector: Option<Inspector>,
     log: Log,
     status: Option<ExitStatus>,
 }
@@ -70,6 +72,7 @@ impl Node {
             life,
             program: program.clone(),
             process_id: host.id(),
+            inspector: program.runtime().is_native().then(|| Inspector::new(host.id())),
             host: Some(host),
             is_starting: true,
             is_paused: false,
@@ -148,7 +151,7 @@ impl Node {
                 Received::Nothing => self.copy_stderr(host, now),
                 Received::End => return None,
             }
-            if let Some(excess) = self.quota.excess() {
+            if let Some(excess) = self.quota.excess().or_else(|| self.inspector.as_mut()?.excess()) {
                 return Some(Outcome::Escape(excess));
             }
             if let Some(text) = line.strip_suffix(b"\n") {
@@ -166,9 +169,11 @@ impl Node {
                 line.clear();
             }
             if clock.now().since(Time::ZERO) > timeout {
+                let reason = self.inspector.as_ref().and_then(Inspector::reason_for_hang).unwrap_or(
+                    "an endless loop, a blocking call that is not simulated, or an overloaded machine",
+                );
                 return Some(Outcome::Escape(format!(
-                    "it ran for {} s of real time without waiting: an endless loop, a blocking call that is \
-                    not simulated, or an overloaded machine (--step-timeout allows more time)",
+                    "it ran for {} s of real time without waiting: {reason} (--step-timeout allows more time)",
                     timeout.as_secs_f64()
                 )));
             }

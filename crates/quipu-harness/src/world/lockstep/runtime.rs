@@ -6,32 +6,36 @@
 //! | a WebAssembly module for WASI preview 1 | `js/wasi.cjs` in the user's Node |
 //! | JavaScript | Node, with `js/shim.cjs` preloaded |
 //! | Python | Python, with `python/sitecustomize.py` preloaded |
-//! | a binary built on `quipu-maelstrom` | the program itself |
+//! | a binary that speaks the protocol, such as one built on `quipu-maelstrom` | the program itself |
+//! | any other binary, on Linux | the program, with the C shim in `native` preloaded |
 //!
-//! The files in `js` and `python` are embedded, and are written to the user's cache directory on first use.
+//! The files in `js`, `python` and `native` are embedded, and are written to the user's cache directory on first use.
+
+/// Embeds the files of a host as pairs of name and text.
+macro_rules! embed {
+    ($directory:literal: $($name:literal),+) => {
+        &[$(($name, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/lockstep/runtime/", $directory, "/", $name)))),+]
+    };
+}
 
 mod cache;
 mod detect;
 mod go;
 mod go_overlay;
+mod native;
 #[cfg(test)]
 mod tests;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::{env, fmt, fs, io};
 
 use cache::Cache;
-use detect::{Kind, Language};
+use detect::Kind;
 
+use crate::world::process::language::Language;
 use crate::world::process::{Launch, LaunchError};
-
-macro_rules! embed {
-    ($directory:literal: $($name:literal),+) => {
-        &[$(($name, include_str!(concat!("runtime/", $directory, "/", $name)))),+]
-    };
-}
 
 const JAVASCRIPT_FILES: &[(&str, &str)] =
     embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
@@ -53,6 +57,7 @@ pub struct Runtime {
     description: String,
     fingerprint: u64,
     is_reusable: bool,
+    is_native: bool,
 }
 
 impl Runtime {
@@ -88,10 +93,16 @@ impl Runtime {
                     Language::Python => Self::python(cache, launch, fingerprint),
                 }
             }
-            Kind::Native(launch) => {
-                let mut runtime = Self::new(launch, "Rust", 0);
-                runtime.fingerprint = fingerprint_of(&runtime.executable)?;
+            Kind::Host(launch) => {
+                let mut runtime = Self::native(launch, "Rust")?;
                 runtime.variables.push((detect::LOCK_STEP_VARIABLE, "1".into()));
+                Ok(runtime)
+            }
+            Kind::Native(launch) => {
+                let shim = native::build(cache, note)?;
+                let mut runtime = Self::native(launch, "native")?;
+                runtime.prepend("LD_LIBRARY_PATH", shim.directory.into(), ":");
+                runtime.prepend("LD_PRELOAD", shim.name.into(), ":");
                 Ok(runtime)
             }
         }
@@ -106,7 +117,13 @@ impl Runtime {
             description: description.to_owned(),
             fingerprint,
             is_reusable: false,
+            is_native: false,
         }
+    }
+
+    fn native(launch: Launch, description: &str) -> Result<Self, RuntimeError> {
+        let runtime = Self::new(launch, description, 0);
+        Ok(Self { fingerprint: fingerprint_of(&runtime.executable)?, is_native: true, ..runtime })
     }
 
     fn wasi(cache: &Cache, module: &Path, arguments: Vec<String>, name: &str) -> Result<Self, RuntimeError> {
@@ -165,6 +182,11 @@ impl Runtime {
         self.is_reusable
     }
 
+    /// True if the program itself is the host's process, so no interpreter limits its memory.
+    pub(super) const fn is_native(&self) -> bool {
+        self.is_native
+    }
+
     /// The language and the way it runs, such as `Go 1.26.3, built for WASI`.
     pub fn description(&self) -> &str {
         &self.description
@@ -182,6 +204,16 @@ fn tool(name: &str, what: &str, arguments: &[String]) -> Result<Launch, RuntimeE
     let path = env::var_os("PATH").unwrap_or_default();
     let found = env::split_paths(&path).find_map(|dir| Launch::new(&dir.join(name), arguments.to_vec()).ok());
     found.ok_or_else(|| RuntimeError(format!("`{name}` is not on the PATH; install {what}")))
+}
+
+/// Runs a command. Returns its stdout, or its stderr if it fails.
+fn run(command: &mut Command) -> Result<String, String> {
+    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned())
+    }
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, RuntimeError> {

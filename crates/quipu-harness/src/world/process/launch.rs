@@ -2,17 +2,19 @@
 //!
 //! The program is found as a shell finds it, except that a plain name is looked up in the current folder first, as in
 //! Maelstrom. Each node runs in its own folder, so arguments that name files here are converted to full paths
-//! ([`located`]).
+//! ([`located`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
 
 use std::fmt;
 use std::fs;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf, absolute};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::Duration;
+
+use super::language::{Language, command_words, is_text, shebang};
 
 /// A program that can be started, as far as this can be checked without starting it.
 #[derive(Clone, Debug)]
@@ -28,6 +30,14 @@ impl Launch {
     /// # Errors
     /// If there is no such program, or it cannot be executed.
     pub fn new(program: &Path, arguments: Vec<String>) -> Result<Self, LaunchError> {
+        if let Some((language, script)) = plain_script(program) {
+            let name = language.interpreter();
+            let missing =
+                || LaunchError { program: program.to_path_buf(), problem: Problem::NotInstalled(name) };
+            let interpreter = on_path(Path::new(name)).ok_or_else(missing)?;
+            let arguments = std::iter::once(script).chain(arguments.into_iter().map(located)).collect();
+            return Ok(Self { program: interpreter, arguments });
+        }
         let found = match executable(program) {
             Err(problem @ (Problem::Missing | Problem::Directory)) => on_path(program).ok_or(problem),
             other => other,
@@ -75,6 +85,23 @@ fn executable(program: &Path) -> Result<PathBuf, Problem> {
         return Err(Problem::NotExecutable);
     }
     absolute(program).map_err(|error| Problem::Unreachable(error.to_string()))
+}
+
+/// The language and the full path of a script that cannot be executed itself, because it lacks the permission or a
+/// shebang.
+fn plain_script(program: &Path) -> Option<(Language, String)> {
+    if !program.is_file() {
+        return None;
+    }
+    let mut beginning = Vec::new();
+    fs::File::open(program).ok()?.take(512).read_to_end(&mut beginning).ok()?;
+    let language = match shebang(&String::from_utf8_lossy(&beginning)) {
+        _ if !is_text(&beginning) => return None,
+        Some(_) if executable(program).is_ok() => return None,
+        Some(line) => Language::of_interpreter(command_words(line).next()?)?,
+        None => Language::of_extension(program)?,
+    };
+    Some((language, absolute(program).ok()?.to_string_lossy().into_owned()))
 }
 
 /// The first program of that name on the PATH. A name with a slash is a path and is not looked up.
@@ -152,6 +179,8 @@ pub enum Problem {
     NotAProgram,
     /// The interpreter named in its first line does not exist.
     NoInterpreter,
+    /// It is a script for this interpreter, which is not on the PATH.
+    NotInstalled(&'static str),
     /// Any other error, as reported by the operating system.
     Unreachable(String),
 }
@@ -189,6 +218,7 @@ impl fmt::Display for LaunchError {
             Problem::NoInterpreter => {
                 write!(f, "`{program}` cannot be started: the interpreter in its first line does not exist")
             }
+            Problem::NotInstalled(name) => write!(f, "`{program}` needs `{name}`, which is not on the PATH"),
             Problem::Unreachable(error) => write!(f, "`{program}` cannot be started: {error}"),
         }
     }
@@ -225,6 +255,32 @@ mod tests {
         let message = |program| Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
         assert!(message("sh ./node.sh").ends_with("write --bin sh -- ./node.sh"));
         assert_eq!(message("./my nodes/echo"), "there is no file `./my nodes/echo`");
+    }
+
+    #[test]
+    fn a_script_needs_neither_an_execute_bit_nor_a_shebang() {
+        let folder = std::env::temp_dir().join(format!("quipu-scripts-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        let cases = [
+            ("plain.py", "pass", 0o644, Some("python3")),
+            ("executable.mjs", "", 0o755, Some("node")),
+            ("shebang", "#!/usr/bin/env python3", 0o644, Some("python3")),
+            ("complete.py", "#!/usr/bin/env python3", 0o755, None),
+            ("deno.js", "#!/usr/bin/env deno", 0o644, None),
+            ("binary.py", "\0", 0o755, None),
+        ];
+        for (name, text, mode, expected) in cases {
+            let path = folder.join(name);
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            let interpreter = match Launch::new(&path, Vec::new()) {
+                Ok(launch) if launch.arguments == [path.to_string_lossy()] => launch.program,
+                Err(LaunchError { problem: Problem::NotInstalled(name), .. }) => name.into(),
+                _ => PathBuf::new(),
+            };
+            assert_eq!(interpreter.file_name().and_then(|name| name.to_str()), expected, "{name}");
+        }
+        fs::remove_dir_all(folder).unwrap();
     }
 
     #[test]

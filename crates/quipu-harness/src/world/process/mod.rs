@@ -13,6 +13,7 @@ mod clients;
 pub(crate) mod clock;
 pub(crate) mod folders;
 pub(crate) mod group;
+pub(super) mod language;
 mod launch;
 pub(crate) mod mistakes;
 mod names;

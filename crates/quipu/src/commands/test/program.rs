@@ -38,7 +38,8 @@ pub(crate) struct ProgramFlags {
     /// Run the unchanged program in virtual time: much faster, and a seed repeats exactly
     ///
     /// --bin is then a Go package (its directory or its .go file), a JavaScript or Python program, a .wasm file for WASI,
-    /// or a Rust program built on quipu-maelstrom. Threads are never preempted, so data races need a test in real time.
+    /// a Rust program built on quipu-maelstrom, or on Linux any dynamically linked Rust, C or C++ program. Threads are
+    /// never preempted, so data races need a test in real time.
     #[arg(long = "virtual")]
     pub is_virtual: bool,
     /// Real time in seconds for which a node may compute without waiting, before it counts as an endless loop [default: 10]
@@ -209,6 +210,6 @@ impl ProgramFlags {
 }
 
 /// A crash whose message points to the nodes' logs.
-pub(super) fn crash_with_logs(error: &dyn std::error::Error, folder: &RunFolder) -> Exit {
+pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, folder: &RunFolder) -> Exit {
     Exit::crash(format!("{error}\nthe stderr of the nodes is in {}/", folder.node_logs().display()))
 }

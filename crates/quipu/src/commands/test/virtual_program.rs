@@ -82,7 +82,7 @@ impl ProgramFlags {
         let result = with_progress(stop, |watch| repeat.run(options, &saved.plan(), config, watch));
         let run = result.map_err(|error| match &error {
             ProgramError::Start(start) if start.is_usage() => Exit::usage(start),
-            _ => crash_with_logs(&error, folder),
+            _ => crash_with_logs(&with_remedy(&error), folder),
         })?;
         let checked = self.judge(options, &run);
         Ok((run, checked))
@@ -102,7 +102,9 @@ impl ProgramFlags {
         let directories = (scratch.path().to_owned(), scratch.path().join("files"));
         let config = self.config(self.prepare()?.clone(), options, world_seed, directories)?;
         let config = ProcessConfig { trace: false, ..config };
-        let mut run = repeat.run(options, plan, config, &mut |_| interrupt::flow()).map_err(Exit::crash)?;
+        let mut run = repeat
+            .run(options, plan, config, &mut |_| interrupt::flow())
+            .map_err(|error| Exit::crash(with_remedy(&error)))?;
         // Only a repeated run has a trace. Its causes would single it out from the other seeds.
         run.trace.clear();
         let checked = self.judge(options, &run);
@@ -119,6 +121,16 @@ impl ProgramFlags {
         complain(format!("Running {} in virtual time ({})", path.display(), runtime.description()));
         let step_timeout = Duration::from_secs(self.step_timeout.unwrap_or(STEP_TIMEOUT));
         Ok(self.prepared.get_or_init(|| Program::new(runtime, step_timeout)))
+    }
+}
+
+/// The message of an error. If virtual time is its cause, the message also names the way around it.
+fn with_remedy(error: &ProgramError) -> String {
+    match error {
+        ProgramError::Escape(_) | ProgramError::Divergence(_) => {
+            format!("{error}\nto run the program in real time, leave out --virtual")
+        }
+        ProgramError::Start(_) | ProgramError::Setup(_) => error.to_string(),
     }
 }
 

@@ -44,11 +44,20 @@ impl Cache {
 
 /// Replaces a file atomically.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
-    static WRITES: AtomicU64 = AtomicU64::new(0);
-    let temporary =
-        path.with_extension(format!("{}-{}", process::id(), WRITES.fetch_add(1, Ordering::Relaxed)));
-    let written = fs::write(&temporary, bytes).and_then(|()| fs::rename(&temporary, path));
-    written.map_err(|error| unwritable(path, &error))
+    let temporary = temporary(path);
+    fs::write(&temporary, bytes).map_err(|error| unwritable(path, &error))?;
+    publish(&temporary, path)
+}
+
+/// Returns a name beside `path` that no other thread or process uses.
+pub(super) fn temporary(path: &Path) -> PathBuf {
+    static NAMES: AtomicU64 = AtomicU64::new(0);
+    path.with_extension(format!("{}-{}", process::id(), NAMES.fetch_add(1, Ordering::Relaxed)))
+}
+
+/// Gives a finished file its final name.
+pub(super) fn publish(temporary: &Path, path: &Path) -> Result<(), RuntimeError> {
+    fs::rename(temporary, path).map_err(|error| unwritable(path, &error))
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> RuntimeError {

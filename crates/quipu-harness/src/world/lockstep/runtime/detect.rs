@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf, absolute};
 
 use super::go::Source;
-use super::{RuntimeError, read, tool};
+use super::{RuntimeError, native, read};
 use crate::world::process::Launch;
+use crate::world::process::language::{Language, command_words, file_name, is_text, shebang};
 
 /// The variable that tells a native program to speak the protocol. A binary that contains the name supports it.
 pub(super) const LOCK_STEP_VARIABLE: &str = "QUIPU_LOCK_STEP";
@@ -22,41 +23,9 @@ pub(super) enum Kind {
     /// A command that starts an interpreter. `main` is the script, if the command names one.
     Script { language: Language, launch: Launch, main: Option<PathBuf> },
     /// A binary that speaks the protocol itself.
+    Host(Launch),
+    /// Any other binary, into which the shim can be loaded.
     Native(Launch),
-}
-
-/// A language with a shim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Language {
-    JavaScript,
-    Python,
-}
-
-impl Language {
-    /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
-    fn of_interpreter(command: &str) -> Option<Self> {
-        match file_name(command).trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.') {
-            "node" | "nodejs" => Some(Self::JavaScript),
-            "python" | "uv" => Some(Self::Python),
-            _ => None,
-        }
-    }
-
-    fn of_extension(path: &Path) -> Option<Self> {
-        match path.extension()?.to_str()? {
-            "js" | "mjs" | "cjs" | "ts" | "mts" | "cts" => Some(Self::JavaScript),
-            "py" => Some(Self::Python),
-            _ => None,
-        }
-    }
-
-    /// Finds the default interpreter, for a script that cannot be executed itself.
-    fn interpreter(self, arguments: &[String]) -> Result<Launch, RuntimeError> {
-        match self {
-            Self::JavaScript => tool("node", "Node.js 18 or later", arguments),
-            Self::Python => tool("python3", "Python 3.9 or later", arguments),
-        }
-    }
 }
 
 /// Recognizes a program with its arguments.
@@ -88,21 +57,21 @@ pub(super) fn detect(
     if bytes.starts_with(&WASM_HEADER[..4]) {
         return Err(unsupported(program, "it is not a module for WASI preview 1", "Build it for wasip1"));
     }
-    let is_text = !bytes.iter().take(512).any(|byte| *byte == 0);
-    if is_text {
+    if is_text(&bytes) {
         return script(program, path, &String::from_utf8_lossy(&bytes), arguments);
     }
     if find(&bytes, LOCK_STEP_VARIABLE.as_bytes()).is_some() {
-        return Ok(Kind::Native(launch?));
+        return Ok(Kind::Host(launch?));
     }
-    match Source::of_binary(&path, &bytes, note) {
-        Some(source) => source.map(go),
-        None => Err(unsupported(program, "it is a native binary, which reads the real clock", SUPPORTED)),
+    if let Some(source) = Source::of_binary(&path, &bytes, note) {
+        return source.map(go);
     }
+    native::check(&bytes).map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.remedy))?;
+    Ok(Kind::Native(launch?))
 }
 
-const SUPPORTED: &str = "Virtual time runs Go source, JavaScript for Node, Python, a .wasm file for WASI, and Rust \
-                         programs built on quipu-maelstrom. Name one of these";
+const SUPPORTED: &str = "Virtual time runs Go source, JavaScript for Node, Python, a .wasm file for WASI, and on Linux \
+                         a binary built from Rust, C or C++. Name one of these";
 
 fn unsupported(program: &Path, cause: &str, remedy: &str) -> RuntimeError {
     let program = program.display();
@@ -134,8 +103,7 @@ fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Ki
 
 /// Recognizes a text file by its shebang, or else by its extension.
 fn script(program: &Path, path: PathBuf, text: &str, arguments: &[String]) -> Result<Kind, RuntimeError> {
-    let shebang = text.lines().next().and_then(|line| line.strip_prefix("#!"));
-    let language = match shebang.map(|shebang| interpreter_line(shebang, text)) {
+    let language = match shebang(text).map(|shebang| interpreter_line(shebang, text)) {
         Some(line) => {
             let mut words = command_words(line);
             let interpreter = words.next().unwrap_or_default();
@@ -149,11 +117,7 @@ fn script(program: &Path, path: PathBuf, text: &str, arguments: &[String]) -> Re
             unsupported(program, "its name and first line show no known language", SUPPORTED)
         })?,
     };
-    let launch = match Launch::new(&path, arguments.to_vec()) {
-        Ok(launch) if shebang.is_some() => launch,
-        Err(error) if shebang.is_some_and(is_shell) => return Err(error.into()),
-        _ => language.interpreter(&[&[path.to_string_lossy().into_owned()], arguments].concat())?,
-    };
+    let launch = Launch::new(&path, arguments.to_vec())?;
     Ok(Kind::Script { language, launch, main: Some(path) })
 }
 
@@ -168,12 +132,6 @@ fn is_shell(shebang: &str) -> bool {
     command_words(shebang)
         .next()
         .is_some_and(|word| matches!(file_name(word), "sh" | "bash" | "dash" | "zsh"))
-}
-
-/// Splits a command line into words, starting at the program. Skips `exec`, `env` and assignments.
-fn command_words(line: &str) -> impl Iterator<Item = &str> {
-    let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
-    words.skip_while(|word| matches!(file_name(word), "exec" | "env" | "-S") || word.contains('='))
 }
 
 /// Rejects the options with which Python would ignore the shim.
@@ -194,10 +152,6 @@ fn check_options(
         }
         _ => Ok(()),
     }
-}
-
-fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// Returns the position of the first occurrence of `needle`, which must not be empty.

@@ -4,12 +4,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use super::cache::{self, Cache};
 use super::detect::find;
-use super::{RuntimeError, go_overlay, read, tool};
+use super::{RuntimeError, go_overlay, read, run, tool};
 
 /// The marker of the build information in every Go binary.
 const BUILD_INFO: &[u8] = b"\xff Go buildinf:";
@@ -257,15 +257,5 @@ impl Toolchain {
             command.env("GOROOT", &self.root).env("GOTOOLCHAIN", "local");
         }
         command
-    }
-}
-
-/// Runs a command. Returns its stdout, or its stderr if it fails.
-fn run(command: &mut Command) -> Result<String, String> {
-    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    } else {
-        Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned())
     }
 }

@@ -12,6 +12,9 @@ use quipu_node::Rng;
 
 use super::*;
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod native;
+
 /// A temporary directory with a program and a cache.
 struct Project(PathBuf);
 
@@ -158,7 +161,7 @@ fn programs_are_recognized_however_they_are_named() {
         (project.0.join("go"), vec![], "cmd/counter/main.go"),
         (project.file("go/go.mod", ""), vec![], "cmd/counter/main.go"),
         (project.executable("node", binary), vec![], "cmd/counter/main.go"),
-        (project.executable("rust", b"\0QUIPU_LOCK_STEP"), vec![], "Native"),
+        (project.executable("rust", b"\0QUIPU_LOCK_STEP"), vec![], "Host"),
         (project.file("module", b"\0asm\x01\0\0\0"), vec![], "Wasi"),
         (project.executable("plain", "#!/usr/bin/env -S node --no-warnings\n"), vec![], "JavaScript"),
         (project.executable("run", "#!/bin/bash\ncd x\nA=1 exec python3 -u n.py\n# end\n"), vec![], "Python"),

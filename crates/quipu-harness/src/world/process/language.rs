@@ -1,0 +1,58 @@
+//! Recognizes scripts in the languages whose interpreter Quipu can find by itself.
+
+use std::path::Path;
+
+/// An interpreted language.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Language {
+    JavaScript,
+    Python,
+}
+
+impl Language {
+    /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
+    pub(crate) fn of_interpreter(command: &str) -> Option<Self> {
+        match file_name(command).trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.') {
+            "node" | "nodejs" => Some(Self::JavaScript),
+            "python" | "uv" => Some(Self::Python),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn of_extension(path: &Path) -> Option<Self> {
+        match path.extension()?.to_str()? {
+            "js" | "mjs" | "cjs" | "ts" | "mts" | "cts" => Some(Self::JavaScript),
+            "py" => Some(Self::Python),
+            _ => None,
+        }
+    }
+
+    /// The default interpreter, for a script that cannot be executed itself.
+    pub(crate) const fn interpreter(self) -> &'static str {
+        match self {
+            Self::JavaScript => "node",
+            Self::Python => "python3",
+        }
+    }
+}
+
+/// True if a file with this beginning is text.
+pub(crate) fn is_text(bytes: &[u8]) -> bool {
+    !bytes.iter().take(512).any(|byte| *byte == 0)
+}
+
+/// Returns the first line of a script without its `#!`, if it has one.
+pub(crate) fn shebang(text: &str) -> Option<&str> {
+    text.lines().next()?.strip_prefix("#!")
+}
+
+/// Splits a command line into words, starting at the program. Skips `exec`, `env` and assignments.
+pub(crate) fn command_words(line: &str) -> impl Iterator<Item = &str> {
+    let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
+    words.skip_while(|word| matches!(file_name(word), "exec" | "env" | "-S") || word.contains('='))
+}
+
+/// Returns the last component of a path.
+pub(crate) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}

@@ -1,0 +1,116 @@
+//! Tests of `--virtual` with native programs.
+
+use std::fs;
+use std::process::Command;
+
+use crate::{Ended, Folder};
+
+/// A counter for one node with a thread per request. An add reads and writes the total under two separate locks.
+/// The macro `BEFORE_ADD` is a statement.
+const COUNTER: &str = r#"
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static long total;
+char *volatile memory;
+
+static char *field(char *line, char *name) { return strchr(strstr(line, name), ':') + 1; }
+
+static void *answer(void *line) {
+    char client[16], kind[16], value[32] = "";
+    sscanf(field(line, "src"), "\"%[^\"]", client);
+    sscanf(field(line, "type"), "\"%[^\"]", kind);
+    pthread_mutex_lock(&lock);
+    long before = total;
+    pthread_mutex_unlock(&lock);
+    if (strcmp(kind, "read") == 0) sprintf(value, ",\"value\":%ld", before);
+    if (strcmp(kind, "add") == 0) {
+        BEFORE_ADD;
+        pthread_mutex_lock(&lock);
+        total = before + atol(field(line, "delta"));
+        pthread_mutex_unlock(&lock);
+    }
+    printf("{\"src\":\"n0\",\"dest\":\"%s\",\"body\":{\"type\":\"%s_ok\",\"in_reply_to\":%ld%s}}\n",
+           client, kind, atol(field(line, "msg_id")), value);
+    fflush(stdout);
+    return NULL;
+}
+
+int main(void) {
+    char line[1024];
+    for (pthread_t thread; fgets(line, sizeof line, stdin); pthread_detach(thread)) {
+        pthread_create(&thread, NULL, answer, strdup(line));
+    }
+}
+"#;
+
+/// A folder with the program `counter`.
+fn compiled(before_add: &str) -> Folder {
+    let folder = Folder::new();
+    fs::write(folder.path("counter.c"), COUNTER).unwrap();
+    let define = format!("-DBEFORE_ADD={before_add}");
+    let ended = crate::run("cc", &["-pthread", "counter.c", "-o", "counter", &define], &folder.0);
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    folder
+}
+
+fn tested(folder: &Folder, step_timeout: u32) -> Ended {
+    let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {step_timeout}");
+    folder.quipu(&format!("test {options} --virtual --bin counter"))
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_race_between_native_threads_is_found_and_shrunk() {
+    let folder = compiled("usleep(5000)");
+    let ended = tested(&folder, 60);
+    assert_eq!(ended.code, Some(0), "one client causes no race: {ended:?}");
+
+    let options = "--node-count 1 --concurrency 4 --rate 400 --time-limit 1 --seeds 1 --shrink-runs 60";
+    let ended = folder.quipu(&format!("explore {options} --virtual --bin counter --json"));
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    assert!(ended.json()["shortest"]["operations"].as_u64().unwrap() < 20, "{ended:?}");
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_native_program_that_cannot_be_simulated_is_told_the_cause_and_the_way_to_real_time() {
+    let cases = [
+        ("for (;;) {}", 2, "a spin loop"),
+        ("syscall(SYS_ppoll, 0L, 0L, 0L, 0L, 0L)", 2, "blocked in a system call"),
+        ("memset(memory = malloc(520 << 20), 1, 520 << 20); for (;;) {}", 60, "more than 512 MiB of memory"),
+    ];
+    for (code, step_timeout, cause) in cases {
+        let ended = tested(&compiled(code), step_timeout);
+        assert_eq!(ended.code, Some(255), "{ended:?}");
+        assert!(ended.stderr.contains(cause) && ended.stderr.contains("leave out --virtual"), "{ended:?}");
+    }
+
+    // Not every system has a static C library, so this program uses none.
+    let folder = Folder::new();
+    fs::write(folder.path("empty.c"), "void _start(void) {}").unwrap();
+    crate::run("cc", &["-static", "-nostdlib", "empty.c", "-o", "counter"], &folder.0);
+    let ended = tested(&folder, 60);
+    assert_eq!(ended.code, Some(254), "{ended:?}");
+    assert!(
+        ended.stderr.contains("linked statically") && ended.stderr.contains("leave out --virtual"),
+        "{ended:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_missing_c_compiler_is_named() {
+    let folder = compiled("");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+    command.args(["test", "--virtual", "--bin", "counter"]).current_dir(&folder.0);
+    let output = command.env("PATH", &folder.0).env("XDG_CACHE_HOME", &folder.0).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(254), "{stderr}");
+    assert!(stderr.contains("`cc` is not on the PATH") && stderr.contains("leave out --virtual"), "{stderr}");
+}
