@@ -33,7 +33,7 @@ const slugOf = (name) => readFileSync(LESSONS, "utf8").match(new RegExp(`\\("${n
  */
 export function readTasks() {
   const place = PARTS.flatMap(({ items }) => items);
-  const all = readdirSync(FOLDER).map(readTask).sort((a, b) => place.indexOf(a.name) - place.indexOf(b.name));
+  const all = readdirSync(FOLDER).filter((name) => !extname(name)).map(readTask).sort((a, b) => place.indexOf(a.name) - place.indexOf(b.name));
   // Some tasks have the same solution. Its programs in Go and Rust are kept once.
   const solutionOf = (/** @type {string | undefined} */ name) => all.find((task) => task.name === name)?.solution;
   return all.map((task) => ({ ...task, solution: { ...solutionOf(task.sameSolution), ...task.solution } }));
@@ -47,7 +47,7 @@ function readTask(name) {
   const folder = join(FOLDER, name);
   const read = (/** @type {string} */ file) => readFileSync(join(folder, file), "utf8");
   const part = PARTS.find(({ items }) => items.includes(name))?.id;
-  if (!part) throw new Error(`${name} has no place in site/outline.mjs`);
+  if (!part) throw new Error(`${name} has no place in tasks/outline.json`);
   const task = { ...JSON.parse(read("task.json")), name, slug: slugOf(name), part, ...sections(name, read("text.md")), start: {}, solution: {} };
   for (const file of readdirSync(folder)) {
     const language = LANGUAGES[extname(file)];

@@ -63,7 +63,7 @@ impl Lesson {
 }
 
 /// The former names of tasks that now have the name of their lesson. The course's build reads this table, too.
-const ALIASES: &[(&str, &str)] = &[
+pub(crate) const ALIASES: &[(&str, &str)] = &[
     ("one-per-node", "maximum"),
     ("heavy-load", "g-counter"),
     ("three-laws", "laws"),

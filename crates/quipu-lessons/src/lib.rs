@@ -23,6 +23,7 @@
 //!   another node.
 //! - `lab/culprit.rs`, `lab/probe.rs`: [`mark_culprit`] finds the step at which a run goes wrong.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
+//! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
 //! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip. `skeleton.rs`: the start of an exercise.
 //!
 //! # Limits
@@ -39,6 +40,7 @@ pub mod site;
 mod skeleton;
 mod sketch;
 mod specimen;
+pub mod task;
 mod toys;
 
 pub use figures::{Rate, Table};

@@ -1,0 +1,77 @@
+//! The languages in which a task can be solved, and their runtimes.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::files;
+
+/// A language that has a runtime, starters and solutions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Language {
+    /// Go.
+    Go,
+    /// Rust.
+    Rust,
+    /// Python.
+    Python,
+    /// JavaScript, on Node.js.
+    #[serde(rename = "js")]
+    JavaScript,
+}
+
+impl Language {
+    /// All languages.
+    pub const ALL: [Self; 4] = [Self::Go, Self::Rust, Self::Python, Self::JavaScript];
+
+    /// The name on the command line, in hints and in `runtimes/`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Go => "go",
+            Self::Rust => "rust",
+            Self::Python => "python",
+            Self::JavaScript => "js",
+        }
+    }
+
+    /// The extension of source files.
+    pub const fn extension(self) -> &'static str {
+        match self {
+            Self::Go => "go",
+            Self::Rust => "rs",
+            Self::Python => "py",
+            Self::JavaScript => "js",
+        }
+    }
+
+    /// The path of the learner's file in a project.
+    pub const fn source_path(self) -> &'static str {
+        match self {
+            Self::Go => "main.go",
+            Self::Rust => "src/main.rs",
+            Self::Python => "node.py",
+            Self::JavaScript => "node.js",
+        }
+    }
+
+    /// Returns the other files of a project, as paths and contents: the runtime and the manifest.
+    ///
+    /// A path loses the suffix `.in`. Cargo does not package a directory that has a `Cargo.toml`.
+    pub fn runtime(self) -> Vec<(&'static str, &'static str)> {
+        files::sources_in(&format!("runtimes/{}", self.name()))
+            .map(|(path, content)| (path.strip_suffix(".in").unwrap_or(path), content))
+            .collect()
+    }
+}
+
+impl fmt::Display for Language {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Go => "Go",
+            Self::Rust => "Rust",
+            Self::Python => "Python",
+            Self::JavaScript => "JavaScript",
+        })
+    }
+}
