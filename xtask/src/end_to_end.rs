@@ -84,7 +84,7 @@ const CASES: [Case; 15] = [
         program: "examples/nodes/swap_counter.py",
         arguments: "",
         expected: 1,
-        says: "is based on an old state of seq-kv",
+        says: "Stale read: seq-kv ",
     },
     Case { options: COUNTER, program: LONELY, arguments: "", expected: 1, says: "final reads are wrong" },
     Case {

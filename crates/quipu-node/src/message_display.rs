@@ -89,7 +89,8 @@ impl fmt::Display for Removed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => Ok(()),
-            count => write!(f, " (in place of {count})"),
+            1 => f.write_str(" (undoes 1 earlier change)"),
+            count => write!(f, " (undoes {count} earlier changes)"),
         }
     }
 }

@@ -110,7 +110,7 @@ fn without_knowing(
     } else if let Some((_, cause)) = lost {
         (CauseKind::MessageLost, format!("a message that n{from} sent after that was lost ({})", why(cause)))
     } else if sent().next().is_none() {
-        (CauseKind::NeverTold, format!("n{from} keeps its data to itself, and sends nothing to other nodes"))
+        (CauseKind::NeverTold, format!("until then, n{from} had kept its data to itself"))
     } else {
         (CauseKind::NeverTold, format!("no message that n{from} sent after that had reached n{to}"))
     };

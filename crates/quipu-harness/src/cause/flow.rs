@@ -94,6 +94,9 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
     lives.into_values().map(newest_first).collect()
 }
 
+/// Number of messages that a cause shows of those sent after a change that was lost.
+pub(super) const SENT_MAX: usize = 4;
+
 /// Changes that are older than this when their node is killed have usually spread.
 const TAIL_SECONDS: f64 = 3.0;
 
@@ -113,6 +116,7 @@ pub(super) fn explain(
     let changes = what(&group);
     let last = group.last()?;
     let missing = lost_after(timeline, last, reader);
+    let seconds_left = timeline.seconds(last.received, timeline.operations[read].reply?.1);
     let is_counter = timeline.run.history[last.operation].delta().is_some();
     let spreading = if is_counter { "g-counter" } else { "gossip" };
     let (lesson, sentence) = match kind {
@@ -129,19 +133,15 @@ pub(super) fn explain(
             let (_, cause) = missing?;
             let sentence = format!(
                 "n{reader} never received {changes} from n{source}: a message sent after them was lost ({}), and no \
-                 later one arrived",
+                 later one arrived within the {seconds_left:.1} s until the read",
                 why(cause)
             );
             (spreading, sentence)
         }
-        _ if sends_nothing(timeline, source) => (
-            spreading,
-            format!("n{reader} never received {changes} from n{source}, which sends nothing to other nodes"),
-        ),
         _ => {
             let sentence = format!(
-                "n{reader} never received {changes} from n{source}: no message sent after them reached it, not even \
-                 through other nodes"
+                "n{reader} did not receive {changes} from n{source} in time: {}",
+                too_late(timeline, last, seconds_left)
             );
             (spreading, sentence)
         }
@@ -151,7 +151,9 @@ pub(super) fn explain(
     let reply = asked.reply.map(|(id, _)| id);
     let read_messages = timeline.operations[read];
     let told_by = [Some(asked.request), reply, message, Some(read_messages.request)];
-    let told_by = told_by.into_iter().chain([read_messages.reply.map(|(id, _)| id)]).flatten().collect();
+    let told_by = told_by.into_iter().chain([read_messages.reply.map(|(id, _)| id)]).flatten();
+    let sent = timeline.sent_by(source).filter(|(_, it)| it.sent > last.received && it.is_between_nodes());
+    let told_by = told_by.chain(sent.take(SENT_MAX).map(|(id, _)| id)).collect();
     Some(Cause {
         kind,
         sentence,
@@ -193,9 +195,19 @@ fn lost_after(timeline: &Timeline<'_>, change: &Unreached, reader: u16) -> Optio
     lost.min_by_key(|(elsewhere, id, _)| (*elsewhere, *id)).map(|(_, id, cause)| (id, cause))
 }
 
-fn sends_nothing(timeline: &Timeline<'_>, node: u16) -> bool {
-    let speaks = |it: &Passage| it.from == Endpoint::Node(node) && matches!(it.to, Endpoint::Node(_));
-    !timeline.passages.values().any(speaks)
+/// Describes the messages of a node whose change did not arrive. The trace cannot tell a slow timer from a missing one.
+fn too_late(timeline: &Timeline<'_>, change: &Unreached, seconds_left: f64) -> String {
+    let node = change.node;
+    let within = format!("within the {seconds_left:.1} s between the last of them and the read");
+    match timeline.sent_by(node).rfind(|(_, it)| it.is_between_nodes()) {
+        Some((_, last)) if last.sent > change.received => {
+            format!("no message that n{node} sent {within} reached it, not even through other nodes")
+        }
+        Some(_) => format!("n{node} sent no message to another node {within}, so it must send more often"),
+        None => format!(
+            "n{node} sent no message to another node {within}, so it gossips too slowly or not at all"
+        ),
+    }
 }
 
 /// The reason why a message was lost, in a few words.

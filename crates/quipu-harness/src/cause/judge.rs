@@ -9,8 +9,8 @@ use crate::workload::{check, check_goals, rules};
 pub fn judge(options: &Options, run: &Run) -> Checked {
     let mut checked =
         if run.interrupted { unfinished(options, run) } else { check(options, &run.history, &run.faults) };
-    checked.causes = find(options, run, &checked);
     check_goals(options, run, &mut checked);
+    checked.causes = find(options, run, &checked);
     checked
 }
 

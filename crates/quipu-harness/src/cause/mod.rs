@@ -8,23 +8,32 @@
 //! without the mistake, the read must be right. If it is, the cause is [`Cause::sure`]. Otherwise the sentence still
 //! states only facts, and is reported as a possible cause.
 //!
+//! A request that is answered late or not at all is explained by what its node sent and received meanwhile.
+//!
 //! The internal behaviour of nodes is not examined. A program that computes wrong values without any of these mistakes
 //! gets no cause.
 
 mod apart;
+pub(crate) mod culprit;
 mod flow;
+mod fold;
 mod ids;
 mod judge;
 mod overwritten;
 mod peer_counter;
 mod reading;
+mod rounding;
 mod set;
 mod stale;
 mod store_changes;
 mod store_counter;
 pub mod story;
+mod swaps;
 mod timeline;
+mod totals;
 mod transactions;
+mod unserved;
+mod wait;
 
 use std::collections::BTreeMap;
 
@@ -43,14 +52,27 @@ use story::Sentence;
 use timeline::Timeline;
 use transactions::of_anomaly;
 
-/// Finds the causes of a failed run, the most important first. Returns none if the run did not fail, if its trace was
+/// Finds the causes of a run that is not valid, the most important first. Returns none for a valid run, if the trace was
 /// not recorded, or if nothing is found. The cost is linear in the trace for each of a few wrong reads.
 pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
-    if checked.verdict != Validity::Invalid || run.trace.is_empty() {
+    if checked.verdict == Validity::Valid || run.trace.is_empty() {
         return Vec::new();
     }
     let timeline = Timeline::new(run, options.node_count);
-    let mut causes = of_workload(options.workload, &timeline, checked);
+    let mut causes = Vec::new();
+    if checked.verdict == Validity::Invalid {
+        causes = of_workload(options.workload, &timeline, checked);
+    }
+    let is_wrong = checked.workload().validity == Validity::Invalid;
+    if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(|cause| cause.sure) {
+        causes.splice(0..0, swaps::of_any_change(&timeline));
+    }
+    // A wrong result is worse than a missing one, but a guess about it is not.
+    let place = causes.iter().take_while(|cause| cause.sure).count();
+    causes.splice(place..place, unserved::of_failed_check(options, &timeline, checked));
+    if causes.is_empty() && !run.interrupted {
+        causes.extend(unserved::of_any_request(&timeline));
+    }
     for cause in &mut causes {
         cause.told_by.sort_unstable();
         cause.told_by.dedup();
@@ -113,10 +135,32 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
         (0..history.len()).filter(|index| history[*index].is_final && is_wrong(&history[*index])).collect();
     if finals.is_empty() {
         let wrong = checked.reads.iter().flat_map(|check| &check.examples);
-        return of_old_answers(timeline, wrong.map(|example| example.operation)).into_iter().collect();
+        let mut wrong = wrong.map(|example| example.operation);
+        let old = of_old_answers(timeline, wrong.clone());
+        let rounded = || wrong.find_map(|read| rounding::of_read(timeline, read));
+        let has_wrong_reads =
+            checked.reads.iter().any(|check| check.name == "read-your-writes" && check.violations > 0);
+        let ignored = || has_wrong_reads.then(|| swaps::of_counter(timeline, |_| false)).flatten();
+        return old.or_else(rounded).or_else(ignored).into_iter().collect();
     }
-    let by_store = store_counter::find(timeline, acceptable, &finals);
-    if by_store.is_empty() { peer_counter::find(timeline, acceptable, &finals) } else { by_store }
+    let mut causes = store_counter::find(timeline, acceptable, &finals);
+    if causes.is_empty() {
+        causes = peer_counter::find(timeline, acceptable, &finals);
+    }
+    if !causes.iter().any(|cause| cause.sure) {
+        let first = finals[0];
+        let rounded = rounding::of_final_read(timeline, acceptable, first);
+        let value = history[first].counter().unwrap_or_default();
+        let fits = |amount: i128| value.checked_add(amount).is_some_and(|sum| acceptable.contains(sum));
+        let is_named = causes.iter().any(|cause| cause.lesson == "compare-and-swap");
+        let ignored = || (!is_named).then(|| swaps::of_counter(timeline, fits)).flatten();
+        causes.extend(rounded.or_else(ignored));
+        causes.sort_by_key(|cause| !cause.sure);
+    }
+    if causes.is_empty() {
+        causes.extend(swaps::of_overlap(timeline));
+    }
+    causes
 }
 
 impl Cause {
@@ -137,7 +181,8 @@ impl Cause {
 pub fn lines(causes: &[Cause]) -> Vec<String> {
     let line =
         |cause: &Cause| format!("{:<12} {}", if cause.sure { "cause" } else { "possible" }, cause.sentence);
-    let lesson = causes.first().map(|cause| format!("lesson       quipu learn {}", cause.lesson));
+    let first = causes.first().filter(|cause| !cause.lesson.is_empty());
+    let lesson = first.map(|cause| format!("lesson       quipu learn {}", cause.lesson));
     causes.iter().map(line).chain(lesson).collect()
 }
 

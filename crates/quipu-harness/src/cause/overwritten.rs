@@ -42,7 +42,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let (writer, sender) = (write.node, send.node);
     let who = if writer == sender { "another of its requests".to_owned() } else { format!("n{sender}") };
     let sentence = format!(
-        "message {message} is lost: n{writer} had read {key} before {who} appended the message, and then replaced {key} without it"
+        "message {message} is lost: n{writer} had read key {key} before {who} appended the message, and then replaced the log without it"
     );
     let told_by = [read, added, write].into_iter().flat_map(Exchange::messages);
     Some(Cause {

@@ -6,7 +6,7 @@ use quipu_sim::Endpoint;
 
 use super::flow::{Unreached, explain, last_before_crashes, unreached, why};
 use super::timeline::Timeline;
-use super::{Cause, CauseKind, first_of};
+use super::{Cause, CauseKind, first_of, totals};
 use crate::check::AcceptableSums;
 use crate::words::counted;
 
@@ -18,7 +18,10 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
     let cause = |read: &usize| {
         let value = timeline.run.history[*read].counter()?;
         let told = Told::of(timeline, *read, value).and_then(|told| told.cause(timeline, acceptable));
-        told.or_else(|| never_heard(timeline, acceptable, *read, value))
+        told.or_else(|| match never_heard(timeline, acceptable, *read, value) {
+            Some(cause) if cause.sure => Some(cause),
+            guess => totals::find(timeline, *read, value).or(guess),
+        })
     };
     wrong.iter().take(READS_MAX).find_map(cause).into_iter().collect()
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use quipu_node::Value;
 use quipu_sim::Endpoint;
 
-use super::flow::{Unreached, explain, unreached, why};
+use super::flow::{SENT_MAX, Unreached, explain, unreached, why};
 use super::reading::names;
-use super::stale::key_of;
+use super::stale::{key_of, stale_read};
 use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::Operation;
@@ -87,10 +87,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     };
     let last = before.iter().rev().find(|it| it.node == node)?;
     if has(last.seen.latest.as_ref()) && !has(last.seen.held.as_ref()) {
-        let sentence = format!(
-            "n{node} does not show {element}: its read is based on an old state of {}, from before the add",
-            last.service
-        );
+        let sentence = format!("{}, so n{node}'s read lacks element {element}", stale_read(last)?);
         return Some(found(CauseKind::StaleAnswer, "stale-reads", sentence, last, last.answer));
     }
     let overwritten = before
@@ -98,7 +95,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         .rev()
         .find(|it| has(it.seen.held.as_ref()) && it.put().is_some_and(|put| !has(Some(put))))?;
     let sentence = format!(
-        "{element} is lost: {} held it under {}, and n{} overwrote it with a value that does not contain it",
+        "element {element} is lost: {} held it under key {}, and n{} overwrote it with a value that does not contain it",
         overwritten.service,
         key_of(overwritten)?,
         overwritten.node
@@ -129,27 +126,30 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         let crash = timeline.crash_after(reader, known).filter(|crash| *crash < replied)?;
         let seconds = timeline.seconds(known, crash);
         let sentence = format!(
-            "n{reader} had {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
+            "n{reader} had element {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
         );
         (CauseKind::Forgotten, "amnesia", sentence, id)
     } else if let Some(id) = lost_way(timeline, &told, reader) {
         let (from, to, cause) = (passage(&id).from, passage(&id).to, passage(&id).lost?);
         let sentence = format!(
-            "n{reader} does not show {element}: the message that carried it from {from} to {to} was lost ({}) and not \
-             sent again",
-            why(cause)
+            "n{reader}'s final read lacks element {element}: the message that carried it from {from} to {to} was lost \
+             ({}), and no retry arrived within the {:.1} s until the read",
+            why(cause),
+            timeline.seconds(passage(&id).sent, replied)
         );
         (CauseKind::MessageLost, "gossip", sentence, id)
     } else {
         let sentence = format!(
-            "n{reader} does not show {element}, which n{source} had acknowledged: no message that names it was sent to \
-             n{reader}"
+            "n{reader}'s final read lacks element {element}, which n{source} had acknowledged: no message with it was \
+             sent to n{reader} within the {:.1} s until the read",
+            timeline.seconds(accepted, replied)
         );
         (CauseKind::NeverTold, "gossip", sentence, timeline.operations[operation].request)
     };
     let asked = timeline.operations[read];
     let told_by = [timeline.operations[operation].request, message, asked.request];
-    let told_by = told_by.into_iter().chain(asked.reply.map(|(id, _)| id)).collect();
+    let told_by = told_by.into_iter().chain(told.into_iter().take(SENT_MAX));
+    let told_by = told_by.chain(asked.reply.map(|(id, _)| id)).collect();
     Some(Cause {
         kind,
         sentence,

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use quipu_node::{KvRequest, Service, Value};
 
 use super::reading::{Way, number};
-use super::timeline::{Exchange, Timeline};
+use super::timeline::{Exchange, Timeline, quoted};
 use super::{Cause, CauseKind};
-use crate::words::counted;
+
+/// Maximum length of a value in a sentence, in characters.
+const VALUE_CHARS: usize = 40;
 
 /// A key of a service.
 pub(super) type Key<'a> = (Service, &'a Value);
@@ -128,7 +130,7 @@ impl<'a> Rests<'a> {
             let (key, (_, replied)) = (key_of(last)?, timeline.operations[operation].reply?);
             let change = last_change(timeline, (last.service, key), replied)?;
             let sentence = format!(
-                "n{node} answered {value} from memory, although n{} had changed {key} to {} in {} since then",
+                "n{node} answered {value} from memory, although n{} had set key {key} to {} in {} since then",
                 change.node,
                 change.put()?,
                 last.service
@@ -136,14 +138,7 @@ impl<'a> Rests<'a> {
             return Some((last, CauseKind::NeverTold, sentence));
         }
         let old = self.answers.iter().find(|exchange| exchange.seen.held != exchange.seen.latest)?;
-        let rests = match self.answers.len() {
-            1 => format!("is based on an old state of {}", old.service),
-            count => {
-                format!("is the sum of {count} answers of {}, one of them from an old state", old.service)
-            }
-        };
-        let sentence = format!("n{node}'s read_ok {value} {rests}, {}", behind(old)?);
-        Some((old, CauseKind::StaleAnswer, sentence))
+        Some((old, CauseKind::StaleAnswer, stale_read(old)?))
     }
 }
 
@@ -192,28 +187,31 @@ pub(super) fn last_change<'t, 'a>(
     changes.into_iter().find(|exchange| (exchange.service, key_of(exchange)) == (key.0, Some(key.1)))
 }
 
-/// The lag of an old answer: `2 changes behind: n0 and n1 had changed total from 343 to 346`.
-pub(super) fn behind(old: &Exchange<'_>) -> Option<String> {
-    let key = key_of(old)?;
-    let missed: Vec<_> = old.seen.missed.iter().filter(|change| change.key == *key).collect();
-    let mut by: Vec<String> = missed.iter().map(|change| change.by.to_string()).collect();
-    by.sort();
-    by.dedup();
+/// Describes an old answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
+pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
+    let (key, service, node) = (key_of(old)?, old.service, old.node);
+    let short = |value: &Value| Some(value.to_string()).filter(|text| text.chars().count() <= VALUE_CHARS);
     // If very many changes were missed, only the newest are listed.
-    if by.is_empty() {
-        return Some(format!("more than {} behind", counted(old.seen.missed.len(), "change")));
-    }
-    let is_short = |value: &Value| !matches!(value, Value::List(_) | Value::Map(_));
-    let values = match (&old.seen.held, &old.seen.latest) {
-        (Some(held), Some(latest)) if is_short(held) && is_short(latest) => {
-            format!(" from {held} to {latest}")
-        }
-        (None, Some(latest)) if is_short(latest) => format!(" to {latest}"),
-        _ => String::new(),
+    let writer = old.seen.missed.iter().rfind(|change| change.key == *key);
+    let writer = writer.map_or_else(|| "a node".into(), |change| change.by.to_string());
+    let latest = old.seen.latest.as_ref().and_then(short);
+    let changed = |it: &str| match &latest {
+        Some(latest) => format!("{writer} had already set{it} to {latest}"),
+        None => format!("{writer} had already changed{it}"),
     };
-    Some(format!(
-        "{} behind: {} had changed {key}{values}",
-        counted(missed.len(), "change"),
-        by.join(" and ")
-    ))
+    let what = match &old.seen.held {
+        None if old.is_read() => {
+            format!("told n{node} that key {key} does not exist, although {}", changed(" it"))
+        }
+        Some(held) if old.is_read() => {
+            let value = short(held).map_or_else(|| "an old value".into(), |held| format!("the value {held}"));
+            format!("gave n{node} {value} for key {key}, which {}", changed(""))
+        }
+        _ => format!(
+            "accepted n{node}'s {} on an old value of key {key}, which {}",
+            quoted(&old.seen.request),
+            changed("")
+        ),
+    };
+    Some(format!("Stale read: {service} {what}"))
 }

@@ -104,9 +104,13 @@ impl<'a> Changes<'a> {
         });
         let key = key_of(exchange).map(|key| (exchange.service, key));
         let victim = key.and_then(|key| last_change(timeline, key, exchange.served));
-        if let (Some((add, base, seen)), Some(victim)) = (known, victim) {
+        let Some(&victim) = victim else { return };
+        if let Some((add, base, seen)) = known {
             add.done.get_or_insert(*exchange);
-            self.lost.push(Lost { write: *exchange, victim: *victim, seen, base, amount: from - base });
+            self.lost.push(Lost { write: *exchange, victim, seen, base, amount: from - base });
+        } else if matches!(base_of(timeline, exchange, 0, asked), Some(None)) {
+            // A restarted node resets the key, or writes what it has counted since.
+            self.lost.push(Lost { write: *exchange, victim, seen: None, base: 0, amount: from });
         }
     }
 }

@@ -4,7 +4,7 @@ use super::reading::number;
 use super::stale::{Rests, key_of};
 use super::store_changes::{Again, Changes, Lost};
 use super::timeline::{Exchange, Timeline};
-use super::{Cause, CauseKind, first_of};
+use super::{Cause, CauseKind, first_of, swaps};
 use crate::check::AcceptableSums;
 
 /// Explains the first wrong final read that is based on answers of a service.
@@ -39,6 +39,15 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
     for cause in &mut causes {
         cause.sure = sure;
     }
+    if !sure {
+        // Adds without a successful swap can make those of other adds look repeated.
+        let sums = [rests.newest, rests.newest + lost - again];
+        let fits = |amount: i128| sums.iter().any(|sum| acceptable.contains(sum.saturating_add(amount)));
+        match swaps::of_counter(timeline, fits) {
+            Some(ignored) if ignored.sure && lost == 0 => causes = vec![ignored],
+            ignored => _ = causes.splice(0..0, ignored),
+        }
+    }
     causes.extend(rests.stale(timeline, read, false));
     causes
 }
@@ -52,13 +61,13 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
     let is_own = writer == loser;
     let (kind, lesson, why) = if seen.is_none() {
         let why = format!(
-            "n{writer} was restarted and, without reading {key} again, overwrote its value {from} with {to}"
+            "n{writer} was restarted and, without reading key {key} again, overwrote its value {from} with {to}"
         );
         (CauseKind::Forgotten, "amnesia", why)
     } else {
         let who = if is_own { "another of its requests".to_owned() } else { format!("n{writer}") };
         let why = format!(
-            "n{loser}'s change of {key} to {from} is lost: {who} had read {base} before it, and overwrote it with {to}"
+            "n{loser}'s change of key {key} to {from} is lost: {who} had read {base} before it, and overwrote it with {to}"
         );
         (CauseKind::LostUpdate, "lost-update", why)
     };

@@ -1,15 +1,14 @@
 //! Describes a short run in numbered sentences: requests, answers, and the changes that an old state of the store
 //! lacked.
 
-use quipu_node::{Service, Time};
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_node::{KvRequest, Service, Time};
 use quipu_sim::{Endpoint, Fault, LossCause, Observation, StoreChange, TraceEvent, TraceKind};
 
+use super::fold::fold;
 use crate::check::{Checked, Validity};
 use crate::history::{Operation, Run};
-use crate::words::{are, counted};
-
-/// The maximum number of sentences. The middle of a longer story is left out.
-const SENTENCES_MAX: usize = 120;
 
 /// One sentence of a story.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +22,7 @@ pub struct Sentence {
 }
 
 impl Sentence {
-    const fn new(at: Option<Time>, text: String) -> Self {
+    pub(super) const fn new(at: Option<Time>, text: String) -> Self {
         Self { at, text, messages: Vec::new() }
     }
 }
@@ -34,9 +33,36 @@ pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     told.extend(run.faults.iter().map(fault));
     told.sort_by_key(|sentence| sentence.at);
-    let mut story = shortened(with_silences(told));
+    let essential = essential(run, checked);
+    let is_idle = |sentence: &Sentence| {
+        // Faults and crashes have no message.
+        sentence.messages.iter().any(|id| *id != 0)
+            && !sentence.messages.iter().any(|id| essential.contains(id))
+    };
+    let mut story = fold(told, is_idle);
     story.extend(verdict(run, checked).into_iter().map(|text| Sentence::new(None, text)));
     story
+}
+
+/// The messages that are never folded: those of clients, the decisive ones, and the last answer of a service before each
+/// reply.
+fn essential(run: &Run, checked: &Checked) -> BTreeSet<u64> {
+    let mut essential: BTreeSet<u64> = checked.causes.iter().filter_map(|cause| cause.message).collect();
+    let mut last_answers: BTreeMap<Endpoint, u64> = BTreeMap::new();
+    for event in run.trace.iter().filter(|event| event.kind == TraceKind::Sent) {
+        match (event.from, event.to) {
+            (Endpoint::Service(_), node) => _ = last_answers.insert(node, event.id),
+            (Endpoint::Client(_), node) => {
+                last_answers.remove(&node);
+                essential.insert(event.id);
+            }
+            (node, Endpoint::Client(_)) => {
+                essential.extend(last_answers.remove(&node).into_iter().chain([event.id]))
+            }
+            _ => {}
+        }
+    }
+    essential
 }
 
 /// True for the `init` message of a program and its successful reply, which every run has.
@@ -69,7 +95,12 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
 fn tell_answer(told: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&Observation>) {
     // Only seq-kv can answer from an old state.
     let observed = observed.filter(|_| event.from == Endpoint::Service(Service::SeqKv));
-    let state = observed.map(|seen| place(seen.picked, seen.newest, &seen.missed));
+    let state = observed.map(|seen| match seen.request {
+        KvRequest::Read { .. } if seen.picked < seen.newest && seen.held == seen.latest => {
+            ", which is up to date".into()
+        }
+        _ => place(seen.picked, seen.newest, &seen.missed),
+    });
     let answer = format!("{}{}", event.label, state.unwrap_or_default());
     match told.last_mut().filter(|asked| asked.at == Some(event.at)) {
         Some(asked) => {
@@ -137,41 +168,11 @@ pub(crate) fn place(picked: u64, newest: u64, missed: &[StoreChange]) -> String 
     }
     let lacking = missed.iter().map(|change| {
         let before = change.from.as_ref().map_or_else(|| "nothing".into(), ToString::to_string);
-        format!("{} changed {} from {before} to {}", change.by, change.key, change.to)
+        format!("{} changed key {} from {before} to {}", change.by, change.key, change.to)
     });
     let lacking: Vec<_> = lacking.collect();
     let these = if lacking.len() == 1 { "this change" } else { "these changes" };
     format!(" from an old state ({picked} of {newest}), which lacks {these}: {}", lacking.join(", "))
-}
-
-/// Adds a sentence for each silence of at least a second.
-fn with_silences(told: Vec<Sentence>) -> Vec<Sentence> {
-    let mut last: Option<Time> = None;
-    let mut all = Vec::with_capacity(told.len());
-    for sentence in told {
-        let silence = sentence.at.zip(last).map_or(0.0, |(at, last)| at.since(last).as_secs_f64());
-        if silence >= 1.0 {
-            let text = format!("nothing happens for {silence:.1} s");
-            all.push(Sentence::new(sentence.at, text));
-        }
-        last = sentence.at;
-        all.push(sentence);
-    }
-    all
-}
-
-fn shortened(mut told: Vec<Sentence>) -> Vec<Sentence> {
-    if told.len() > SENTENCES_MAX {
-        let half = SENTENCES_MAX / 2;
-        let count = told.len() - SENTENCES_MAX;
-        let text = format!("({} {} left out here)", counted(count, "more sentence"), are(count));
-        let end = told.split_off(told.len() - half);
-        told.truncate(half);
-        let at = told.last().and_then(|sentence| sentence.at);
-        told.push(Sentence::new(at, text));
-        told.extend(end);
-    }
-    told
 }
 
 /// The verdict, in sentences.

@@ -3,11 +3,16 @@
 //! Times are positions in the trace, which also order events with equal clock readings.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quipu_node::{KvRequest, Service, Value};
 use quipu_sim::{Endpoint, LossCause, Observation, TraceEvent, TraceKind};
 
 use crate::history::{Operation, Run, first_client};
+use crate::words::printable;
+
+/// Maximum length of a message or a value in a sentence, in characters.
+const QUOTED_CHARS: usize = 80;
 
 /// The trace of one run, indexed. Building it costs time linear in the trace.
 #[derive(Debug)]
@@ -155,13 +160,43 @@ impl<'a> Timeline<'a> {
         self.passages.get(&exchange.question).map_or(exchange.served, |question| question.sent)
     }
 
+    /// The messages that a node sent, in order.
+    pub(super) fn sent_by(&self, node: u16) -> impl DoubleEndedIterator<Item = (u64, &Passage)> {
+        let own = self.passages.iter().filter(move |(_, passage)| passage.from == Endpoint::Node(node));
+        own.map(|(id, passage)| (*id, passage))
+    }
+
+    /// The description of a message, quoted for a sentence.
+    pub(super) fn label(&self, message: Option<u64>) -> String {
+        let passage = message.and_then(|message| self.passages.get(&message));
+        passage.map_or_else(|| "nothing".into(), |passage| quoted(&self.run.trace[passage.sent].label))
+    }
+
     /// Seconds between two positions.
     pub(super) fn seconds(&self, from: usize, to: usize) -> f64 {
         self.run.trace[to].at.since(self.run.trace[from].at).as_secs_f64()
     }
 }
 
+impl Passage {
+    pub(super) const fn is_between_nodes(&self) -> bool {
+        matches!((self.from, self.to), (Endpoint::Node(_), Endpoint::Node(_)))
+    }
+}
+
 impl<'a> Exchange<'a> {
+    pub(super) const fn is_read(&self) -> bool {
+        matches!(self.seen.request, KvRequest::Read { .. })
+    }
+
+    /// True for a compare-and-swap that the service refused.
+    pub(super) fn is_refused(&self) -> bool {
+        let KvRequest::CompareAndSwap { from, create_if_not_exists, .. } = &self.seen.request else {
+            return false;
+        };
+        self.seen.held.as_ref().map_or(!create_if_not_exists, |held| held != from)
+    }
+
     /// The value that the request put under its key, if it changed anything.
     pub(super) fn put(&self) -> Option<&'a Value> {
         match &self.seen.request {
@@ -175,6 +210,11 @@ impl<'a> Exchange<'a> {
     pub(super) fn messages(&self) -> impl Iterator<Item = u64> + use<> {
         [Some(self.question), self.answer].into_iter().flatten()
     }
+}
+
+/// A message or a value in backticks, shortened for a sentence.
+pub(super) fn quoted(text: &impl Display) -> String {
+    format!("`{}`", printable(&text.to_string(), QUOTED_CHARS))
 }
 
 /// The operation that each client has in progress. Requests are in the trace in the order of the history.

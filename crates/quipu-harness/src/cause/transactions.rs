@@ -2,7 +2,7 @@
 
 use quipu_node::{KvRequest, MicroOperation};
 
-use super::stale::behind;
+use super::stale::stale_read;
 use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::{Action, Outcome};
@@ -56,7 +56,6 @@ fn old(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     let own = timeline.exchanges.iter().rev().filter(|exchange| exchange.node == node);
     let last = own.filter(is_known).take_while(|exchange| exchange.served > received).next()?;
     let is_old = matches!(last.seen.request, KvRequest::Read { .. }) && last.seen.held != last.seen.latest;
-    let sentence =
-        format!("n{node}'s answer is based on an old state of {}, {}", last.service, behind(last)?);
+    let sentence = stale_read(last)?;
     is_old.then(|| (CauseKind::StaleAnswer, sentence, last.answer, last.messages().collect()))
 }

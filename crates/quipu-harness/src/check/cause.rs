@@ -9,9 +9,9 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The cause in one sentence, without a full stop.
     pub sentence: String,
-    /// True if the wrong read becomes right when the mistake is undone.
+    /// True if the wrong read becomes right when the mistake is undone, or if the messages prove the mistake.
     pub sure: bool,
-    /// The lesson of `quipu learn` that explains the mistake.
+    /// The lesson of `quipu learn` that explains the mistake; empty if there is none.
     pub lesson: &'static str,
     /// Index in the history of the operation that it explains.
     pub operation: Option<usize>,
@@ -23,6 +23,22 @@ pub struct Cause {
     /// The operations among these messages: the index in the history and the id of the request.
     #[serde(skip)]
     pub requests: Vec<(usize, u64)>,
+}
+
+impl Cause {
+    /// A cause that is not verified and has no messages yet.
+    pub(crate) const fn possible(kind: CauseKind, lesson: &'static str, sentence: String) -> Self {
+        Self {
+            kind,
+            sentence,
+            sure: false,
+            lesson,
+            operation: None,
+            message: None,
+            told_by: Vec::new(),
+            requests: Vec::new(),
+        }
+    }
 }
 
 /// The kinds of mistakes that are recognized.
@@ -45,4 +61,22 @@ pub enum CauseKind {
     NotUndone,
     /// Two values that had to differ were made from the same clock.
     SameClock,
+    /// A change was dropped after a service had refused its compare-and-swap.
+    RefusalIgnored,
+    /// A node had two compare-and-swaps of one key in flight.
+    OverlappingSwaps,
+    /// Nodes merged whole totals, which drops concurrent adds.
+    TotalsMerged,
+    /// A sum was computed with floating-point numbers.
+    Rounding,
+    /// A node did not read, or did not act on, the answer that it waited for.
+    Blocked,
+    /// A node kept asking a service until its client gave up.
+    EndlessRetries,
+    /// A node did not retry a refused compare-and-swap for a long time.
+    Stalled,
+    /// A lock was not released.
+    LockHeld,
+    /// A request was answered late, with an error or not at all, for another reason.
+    Unserved,
 }

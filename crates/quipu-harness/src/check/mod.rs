@@ -184,6 +184,12 @@ impl Checked {
             .then(|| format!("These checks failed, but count only with --strict: {}.", names.join(", ")))
     }
 
+    /// The reason for an unknown verdict.
+    pub fn doubt(&self) -> &str {
+        let mut unknown = self.findings.iter().rev().filter(|finding| finding.validity == Validity::Unknown);
+        unknown.find_map(|finding| finding.sentence.as_deref()).unwrap_or("no final read was answered")
+    }
+
     /// The workload's own finding.
     pub fn workload(&self) -> &Finding {
         self.findings.last().expect("check() always adds the workload's finding")

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::Lives;
 use crate::history::{Answer, Operation, Outcome};
+use crate::words::counted;
 
 /// One check of all reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,5 +175,5 @@ pub(crate) const SERVED_SHARE: u32 = 10;
 fn silence(history: &[Operation], node: u16) -> Option<String> {
     let asked = || history.iter().filter(|op| op.node == node);
     let silent = asked().all(|op| op.answer == Answer::Missing);
-    silent.then(|| format!("n{node} never answered (requests: {})", asked().count()))
+    silent.then(|| format!("n{node} never answered; it got {}", counted(asked().count(), "request")))
 }

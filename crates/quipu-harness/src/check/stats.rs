@@ -88,8 +88,8 @@ impl Stats {
         details["by-f"] = by_function.into();
         let hint = if is_unknown { "; a longer run may show more" } else { "" };
         let sentence = (!silent.is_empty())
-            .then(|| format!("no operation of these kinds ever succeeded: {}{hint}", silent.join(", ")));
-        let kinds = if silent.is_empty() { vec![] } else { vec!["a kind of operation never succeeded"] };
+            .then(|| format!("no `{}` request ever succeeded{hint}", silent.join("` or `")));
+        let kinds = if silent.is_empty() { vec![] } else { vec!["requests of one type never succeeded"] };
         let maelstrom = Validity::of(silent.is_empty());
         let validity = if is_unknown { Validity::Unknown } else { maelstrom };
         Finding { maelstrom, kinds, ..Finding::new("stats", validity, details, sentence) }

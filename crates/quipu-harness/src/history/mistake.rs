@@ -30,6 +30,8 @@ pub enum MistakeKind {
     UnknownDestination,
     /// A reply to a client that has given up. Maelstrom treats it as a message to an unknown destination.
     LateReply,
+    /// A second answer to init, after its client has left. Maelstrom treats it as a message to an unknown destination.
+    SecondInitOk,
     /// A message with another node's name as its source. It counts as the sender's own.
     WrongSource,
     /// A reply whose `in_reply_to` is missing or wrong. The client cannot match it and times out.
@@ -56,6 +58,7 @@ impl MistakeKind {
             Self::MalformedMessage => "sent a malformed message",
             Self::UnknownDestination => "sent a message to an unknown destination",
             Self::LateReply => "answered a client that had given up",
+            Self::SecondInitOk => "answered init twice",
             Self::WrongSource => "sent a message with a wrong src",
             Self::UnmatchedReply => "sent a reply without the right in_reply_to",
             Self::MalformedReply => "sent a reply body of the wrong form",
@@ -71,7 +74,14 @@ impl MistakeKind {
 impl MistakeKind {
     /// True if Maelstrom ignores the node after this mistake.
     pub const fn deafens(self) -> bool {
-        matches!(self, Self::Garbage | Self::MalformedMessage | Self::UnknownDestination | Self::LateReply)
+        matches!(
+            self,
+            Self::Garbage
+                | Self::MalformedMessage
+                | Self::UnknownDestination
+                | Self::LateReply
+                | Self::SecondInitOk
+        )
     }
 
     /// True if an example is a sentence without its subject, which is the node.
@@ -96,7 +106,7 @@ impl fmt::Display for Mistake {
 pub struct LastWords {
     /// The node's name.
     pub node: String,
-    /// The lines, at least one.
+    /// The lines.
     pub lines: Vec<String>,
 }
 

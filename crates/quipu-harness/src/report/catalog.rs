@@ -9,8 +9,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use super::page::{ListedRun, Verdict, render_list};
+use super::page::{ListedRun, Verdict, render_list, subject};
 use super::store::StoreError;
+use crate::history::Options;
 
 /// The name of the folder.
 pub const NAME: &str = "store";
@@ -35,6 +36,8 @@ struct Results {
     interrupted: bool,
     node: String,
     seed: Option<u64>,
+    #[serde(default)]
+    options: Json,
     stats: Stats,
     #[serde(rename = "failure-kinds", default)]
     failure_kinds: Vec<String>,
@@ -96,9 +99,11 @@ impl Catalog {
             (_, true) => "interrupted".into(),
             _ => results.failure_kinds.join("; "),
         };
+        let options = Options::deserialize(&results.options).ok().filter(|it| it.challenge.is_some());
+        let workload = place.split('/').next()?;
         Some(ListedRun {
             place: place.to_owned(),
-            workload: place.split('/').next()?.to_owned(),
+            workload: options.map_or_else(|| workload.to_owned(), |options| subject(&options)),
             node: results.node,
             seed: results.seed,
             verdict,

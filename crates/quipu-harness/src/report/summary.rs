@@ -8,11 +8,11 @@ use std::fmt::Write as _;
 
 use super::outage::Outage;
 use super::results::sorted_latencies;
-use crate::cause;
+use crate::cause::{self, culprit, story};
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
-use crate::history::{Action, Options, Run};
+use crate::history::{Action, LastWords, Options, Run};
 use crate::statistics::quantile;
-use crate::words::printable;
+use crate::words::{counted, printable};
 
 /// The summary, one fact per line, without the closing sentence about the verdict.
 pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
@@ -39,8 +39,9 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
         *line = printable(line, LINE_CHARS);
     }
     lines.extend(run.mistakes.iter().map(|mistake| format!("mistake      {mistake}")));
-    lines.extend(last_words(run, checked));
-    lines.extend(cause::lines(&checked.causes));
+    lines.extend(cause::lines(&checked.causes).iter().map(|line| printable(line, LINE_CHARS)));
+    lines.extend(steps(run, checked));
+    lines.extend(log(options, run, checked));
     lines
 }
 
@@ -66,18 +67,26 @@ pub fn goals(checked: &Checked) -> Vec<String> {
 /// Maximum length of a line that may contain answers of nodes.
 const LINE_CHARS: usize = 1000;
 
-/// The last stderr lines of the first node that wrote any, unless the run is valid. They may contain a stack trace.
-fn last_words(run: &Run, checked: &Checked) -> Vec<String> {
-    let [first, others @ ..] = &run.last_words[..] else { return Vec::new() };
-    if checked.verdict == Validity::Valid {
-        return Vec::new();
+/// Maximum length of a step of a cause.
+const STEP_CHARS: usize = 240;
+
+/// The messages that show the first cause.
+fn steps(run: &Run, checked: &Checked) -> Vec<String> {
+    let story = checked.causes.first().map(|cause| story::lines(&cause.story(run))).unwrap_or_default();
+    let heading = (!story.is_empty()).then(|| "steps        the messages that show it:".to_owned());
+    heading.into_iter().chain(story.iter().map(|line| format!("  {}", printable(line, STEP_CHARS)))).collect()
+}
+
+/// The last stderr lines of the node at fault, unless the run is valid. They may contain a stack trace.
+fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    let Some(LastWords { node, lines }) = culprit::log(options, run, checked) else { return Vec::new() };
+    if lines.is_empty() {
+        return vec![format!(
+            "stderr       {node} wrote nothing; the logs of the other nodes are in node-logs/"
+        )];
     }
-    let others: Vec<_> = others.iter().map(|other| &*other.node).collect();
-    let others =
-        if others.is_empty() { String::new() } else { format!(" (also written: {})", others.join(", ")) };
-    let mut lines = vec![format!("stderr       the last lines of {}{others}:", first.node)];
-    lines.extend(first.lines.iter().map(|line| format!("    {line}")));
-    lines
+    let heading = format!("stderr       the last lines of {node}'s log:");
+    [heading].into_iter().chain(lines.iter().map(|line| format!("    {line}"))).collect()
 }
 
 fn operations(checked: &Checked) -> String {
@@ -152,8 +161,12 @@ fn findings(run: &Run, checked: &Checked) -> Vec<String> {
     let visible_after = checked.workload().visible_after.as_ref().filter(|_| !run.lacks_times);
     if let Some(latencies) = visible_after.filter(|latencies| !latencies.is_empty()) {
         let at = |share: f64| quantile(latencies, share).unwrap_or_default();
+        let lost = checked.workload().details.get("lost-count").and_then(serde_json::Value::as_u64);
+        let lost = lost.filter(|lost| *lost > 0).map(|lost| format!("{lost} never did; "));
         lines.push(format!(
-            "visible      on all nodes after: p50 {}, p95 {}, p99 {}, max {} ms",
+            "visible      {} reached all nodes; {}time until then: p50 {}, p95 {}, p99 {}, max {} ms",
+            counted(latencies.len(), "element"),
+            lost.unwrap_or_default(),
             at(0.5),
             at(0.95),
             at(0.99),
@@ -210,10 +223,10 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             continue;
         }
         let counts = options.strict || checked.requires(check.name);
-        let counts = if counts { "counts" } else { "counts only with --strict" };
+        let effect = if counts { "this fails the run" } else { "this fails the run only with --strict" };
         let example = check.examples.first().map_or("", |example| &example.text);
         lines.push(format!(
-            "every read   {}: {} of {} wrong ({counts}), e.g. {example}",
+            "every read   {}: violated in {} of {} cases ({effect}); the first: {example}",
             check.name, check.violations, check.checked
         ));
     }

@@ -17,6 +17,8 @@ pub struct Exploration {
     pub failures: u64,
     /// Runs whose verdict is unknown.
     pub unknown: u64,
+    /// The lowest seed of those runs, and the reason for its verdict.
+    pub first_unknown: Option<(u64, String)>,
     /// Runs in which a read violated a check or a final read was missing, even if that did not decide the verdict.
     pub read_violations: u64,
     /// Failed runs by kind. A run can have several kinds.
@@ -141,7 +143,12 @@ impl Exploration {
         self.seeds += 1;
         match judged.checked.verdict {
             Validity::Valid => {}
-            Validity::Unknown => self.unknown += 1,
+            Validity::Unknown => {
+                self.unknown += 1;
+                if self.first_unknown.as_ref().is_none_or(|(first, _)| seed < *first) {
+                    self.first_unknown = Some((seed, judged.checked.doubt().to_owned()));
+                }
+            }
             Validity::Invalid => {
                 self.failures += 1;
                 self.first_failure = Some(self.first_failure.map_or(seed, |first| first.min(seed)));

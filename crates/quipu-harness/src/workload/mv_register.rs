@@ -78,7 +78,7 @@ impl Rules for MvRegister {
             }
             let own = own.entry(read.node).or_default();
             let problem = writes.problems(values, View::At(read), own.clone()).into_iter().next();
-            check.note(index, problem.map(|problem| format!("n{} {}", read.node, problem.text)));
+            check.note(index, problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)));
             own.retain(|value| values.iter().any(|shown| element_of(shown) == Some(*value)));
         }
         vec![check]
@@ -136,7 +136,7 @@ impl<'a> Writes<'a> {
         self.account(&shown, &mut writes);
         for value in writes {
             let why = "the write was acknowledged, and no later writer had read it";
-            problem(LOST, format!("does not show {value}: {why}"));
+            problem(LOST, format!("lacks the value {value}: {why}"));
         }
         for value in
             shown.iter().filter(|value| self.ledger.knows(value) && !self.ledger.may_show(value, view))

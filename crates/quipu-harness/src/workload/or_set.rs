@@ -64,7 +64,8 @@ impl Rules for OrSet {
                 standing.advance(index);
                 let must = |element: &u64| standing.must_show(read, element);
                 let problem = problems(&ledger, &elements, View::At(read), &must).into_iter().next();
-                check.note(index, problem.map(|problem| format!("n{} {}", read.node, problem.text)));
+                check
+                    .note(index, problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)));
             }
         }
         vec![check]
@@ -120,7 +121,7 @@ fn problems(
             }
         } else if must(element) {
             let why = "an add of it was acknowledged, and no remove had seen it";
-            problem(LOST, format!("does not show {element}: {why}"));
+            problem(LOST, format!("lacks element {element}: {why}"));
         }
     }
     if let Some(stranger) = shown.iter().find(|element| !ledger.knows(element)) {

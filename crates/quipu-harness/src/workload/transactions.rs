@@ -61,8 +61,11 @@ impl Rules for Transactions {
     fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
         if let Some(index) = history.iter().position(|op| results(op).is_none()) {
             let place = place(&history[index]);
-            let sentence = format!("a reply contains other operations than its transaction: {place}");
-            let kinds = vec!["a reply contains other operations than its transaction"];
+            let sentence = format!(
+                "the reply of {place} does not repeat the operations of its request; `txn_ok` must list the same \
+                 operations in the same order, and only fill in the values of reads"
+            );
+            let kinds = vec!["a reply does not repeat the operations of its request"];
             let details = json!({ "ops": [index] });
             let finding = Finding::new("workload", Validity::Invalid, details, Some(sentence));
             return Finding { kinds, blamed: vec![index], wrong_reply: Some(index), ..finding };

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use quipu_harness::history::{NemesisKind, Options, Plan, SeqKv, Workload};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
-use quipu_node::{Cx, Event, Node, Reply, Request};
+use quipu_node::{Answer, Cx, Event, KvRequest, Node, QuestionId, Reply, ReplyTo, Request, Service, Value};
 
 fn counter() -> Options {
     Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 5, ..Options::default() }
@@ -49,13 +50,13 @@ fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) ->
 fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
     let cas = built_in(NodeKind::Cas, |_| {});
     let found = all_are(&cas, &counter(), CauseKind::StaleAnswer, "stale-reads");
-    assert!(found[0].sentence.contains("is based on an old state of seq-kv, "), "{found:?}");
+    assert!(found[0].sentence.contains("Stale read: seq-kv "), "{found:?}");
     assert!(found.iter().all(|cause| cause.message.is_some() && cause.told_by.len() >= 4));
     let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
     all_are(&identity, &counter(), CauseKind::StaleAnswer, "fences");
     let keys = built_in(NodeKind::Keys, |_| {});
     let found = all_are(&keys, &counter(), CauseKind::StaleAnswer, "key-per-node");
-    assert!(found[0].sentence.contains("is the sum of 3 answers"), "{found:?}");
+    assert!(found[0].sentence.contains(" for key total-n"), "{found:?}");
     let adversary = Options { seq_kv: SeqKv::Adversary, ..counter() };
     all_are(&cas, &adversary, CauseKind::StaleAnswer, "stale-reads");
 }
@@ -124,7 +125,7 @@ impl Node for Alone {
 fn a_node_that_is_never_told_anything_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
     let found = all_are(&make, &counter(), CauseKind::NeverTold, "g-counter");
-    assert!(found[0].sentence.contains("which sends nothing to other nodes"), "{found:?}");
+    assert!(found[0].sentence.contains("gossips too slowly or not at all"), "{found:?}");
 }
 
 #[test]
@@ -134,6 +135,60 @@ fn a_node_that_only_computes_wrongly_gets_no_cause() {
     assert!(causes(&make, &one_node).iter().all(Vec::is_empty));
 }
 
+/// A counter in `lin-kv` that acknowledges an add after three refused swaps.
+#[derive(Default)]
+struct GivesUp {
+    /// The client, the delta of an add, and the number of its swaps so far.
+    waiting: BTreeMap<QuestionId, (ReplyTo, Option<i64>, u8)>,
+}
+
+impl Node for GivesUp {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        let key = Value::from("sum");
+        let (request, waiter) = match event {
+            Event::Request { from, request } => {
+                let delta = if let Request::Add(delta) = request { Some(delta) } else { None };
+                (KvRequest::Read { key }, (from, delta, 0))
+            }
+            Event::Answer { question, result } => {
+                let (client, delta, swaps) = self.waiting.remove(&question).unwrap();
+                let is_swapped = matches!(result, Ok(Answer::Swapped));
+                let sum = match result {
+                    Ok(Answer::Value(sum)) => Some(sum.as_int().unwrap()),
+                    _ => (swaps == 0).then_some(0),
+                };
+                match (delta, sum) {
+                    (None, sum) => return cx.reply(client, Reply::Counter(sum.unwrap())),
+                    (Some(by), Some(sum)) => {
+                        let (from, to) = (Value::Int(sum), Value::Int(sum + i128::from(by)));
+                        let swap = KvRequest::CompareAndSwap { key, from, to, create_if_not_exists: true };
+                        (swap, (client, delta, swaps + 1))
+                    }
+                    _ if is_swapped || swaps == 3 => return cx.reply(client, Reply::AddOk),
+                    _ => (KvRequest::Read { key }, (client, delta, swaps)),
+                }
+            }
+            _ => return,
+        };
+        self.waiting.insert(cx.ask(Service::LinKv, request, Duration::from_secs(1)), waiter);
+    }
+}
+
+#[test]
+fn giving_up_after_three_swaps_marks_the_acknowledgement() {
+    let make: MakeNode = Arc::new(|| Box::new(GivesUp::default()));
+    let options = Options { latency: 5, concurrency: 6, rate: 300.0, time_limit: 1, ..counter() };
+    let found = all_are(&make, &options, CauseKind::RefusalIgnored, "compare-and-swap");
+    assert!(
+        found.iter().any(|cause| cause.sentence.contains("refused all 3 compare-and-swaps")),
+        "{found:?}"
+    );
+
+    let (run, checked) = simulate(&options, &Plan::Random, world_seed(0), &make, true).unwrap();
+    let marked = run.trace.iter().find(|event| Some(event.id) == checked.causes[0].message).unwrap();
+    assert_eq!(marked.label, "add_ok");
+}
+
 #[test]
 fn a_register_read_from_an_old_state_is_explained() {
     let options = Options { workload: Workload::LinKv, ..counter() };
@@ -141,7 +196,7 @@ fn a_register_read_from_an_old_state_is_explained() {
     assert!(found.len() >= 3, "{found:?}");
     for cause in &found {
         assert_eq!((cause.kind, cause.lesson), (CauseKind::StaleAnswer, "stale-reads"));
-        assert!(cause.sentence.contains("is based on an old state of seq-kv, "), "{cause:?}");
+        assert!(cause.sentence.contains("Stale read: seq-kv "), "{cause:?}");
     }
 }
 
@@ -165,7 +220,7 @@ fn anomalies_of_transactions_are_explained() {
     let old = causes(&built_in(NodeKind::StaleTxn, |_| {}), &options);
     for cause in old.iter().flatten() {
         assert_eq!((cause.kind, cause.lesson), (CauseKind::StaleAnswer, "transactions"));
-        assert!(cause.sentence.contains("is based on an old state of seq-kv, "), "{cause:?}");
+        assert!(cause.sentence.contains("Stale read: seq-kv "), "{cause:?}");
     }
     assert!(old.iter().all(|causes| !causes.is_empty()), "{old:?}");
 }

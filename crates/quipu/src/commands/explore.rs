@@ -124,7 +124,7 @@ impl ExploreCommand {
         let label = self.label(options);
         let (low, high) = wilson_interval(exploration.failures, exploration.seeds);
         say(Paint::of_stdout().bold(&format!(
-            "{label} under {}: {}",
+            "Test of `{label}` with the {} workload: {}",
             options.workload,
             counted(exploration.seeds, "seed")
         )));
@@ -140,7 +140,14 @@ impl ExploreCommand {
             say(format!("  {count:>8}   {kind}"));
         }
         if exploration.unknown > 0 {
-            say(format!("unknown      {}", exploration.unknown));
+            say(format!(
+                "unknown      {} neither passed nor failed, because the answers were too few for a verdict",
+                counted(exploration.unknown, "run")
+            ));
+        }
+        if let Some((seed, why)) = &exploration.first_unknown {
+            say(format!("             seed {seed}: {why}"));
+            say(format!("             {}", self.command(&Options { seed: *seed, ..options.clone() })));
         }
         for (kind, runs) in &exploration.mistakes {
             say(format!("mistake      in {} a node {}", counted(runs, "run"), kind.words()));

@@ -159,7 +159,7 @@ impl Finished<'_> {
         let Self { options, labels, run, checked, folder, .. } = *self;
         let paint = Paint::of_stdout();
         let seed = labels.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();
-        say(paint.bold(&format!("{} under {}{seed}", labels.node, options.workload)));
+        say(paint.bold(&format!("Test of `{}` with the {} workload{seed}", labels.node, options.workload)));
         for line in summary::lines(options, run, checked) {
             say(line);
         }

@@ -39,7 +39,11 @@ pub(super) fn retell(folder: &Path, as_json: bool) -> Result<u8, Exit> {
 fn tell(results: &Json, folder: &Path) {
     let word = |value: &Json| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let (node, options) = (word(&results["node"]), &results["options"]);
-    let title = format!("{node} under {}, seed {}", word(&options["workload"]), options["seed"]);
+    let title = format!(
+        "Test of `{node}` with the {} workload, seed {}",
+        word(&options["workload"]),
+        options["seed"]
+    );
     say(Paint::of_stdout().bold(&title));
     say("A run in real time cannot be repeated exactly. These results were saved:");
     let causes = results["causes"].as_array().map_or(&[][..], Vec::as_slice);

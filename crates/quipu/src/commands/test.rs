@@ -194,7 +194,7 @@ fn words(progress: &Progress<'_>) -> String {
         progress.active_faults.join("; ")
     };
     format!(
-        "{:5.1} s {phase}: {} ok, {} not, {} in flight; {faults}",
+        "{:5.1} s {phase}: {} succeeded, {} failed or timed out, {} waiting; {faults}",
         progress.elapsed.as_secs_f64(),
         progress.ok,
         progress.not_ok,

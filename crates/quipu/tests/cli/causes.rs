@@ -13,7 +13,7 @@ fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
     let ended = folder.quipu(&format!("test {options} --out run --bin {program}"));
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let cause = ended.line("cause");
-    assert!(cause.contains("is based on an old state of seq-kv"), "{ended:?}");
+    assert!(cause.contains("Stale read: seq-kv "), "{ended:?}");
     assert_eq!(ended.line("lesson"), "quipu learn stale-reads");
     let page = folder.read("run/index.html");
     assert!(page.contains("Why it failed") && page.contains("class='message stale decisive'"));
@@ -23,6 +23,86 @@ fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
     assert!(again.stdout.contains("from an old state"), "the story is told from what was saved: {again:?}");
     assert!(again.stdout.contains(&format!("Cause: {cause}.")), "{again:?}");
     assert!(again.line("again").starts_with("quipu test -w g-counter"), "{again:?}");
+}
+
+/// Runs `mistaken_counter.py` with a mistake, and returns the sentence of its first cause.
+fn cause_of(folder: &Folder, mistake: &str, options: &str) -> String {
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
+    let load = "-w g-counter --rate 100 --time-limit 1 --quiet-time 1 --latency 20 --seed 1";
+    let checks = "--strict --node-availability 0.95";
+    let ended = folder
+        .quipu(&format!("test {load} {checks} {options} --out run --bin python3 -- {program} {mistake}"));
+    assert_eq!(ended.code, Some(1), "{mistake}: {ended:?}");
+    let cause = ended.line("cause").to_owned();
+
+    // The log is that of a node in the sentence, and the page has it too.
+    let node = ended.line("stderr").trim_start_matches("the last lines of ").trim_end_matches("'s log:");
+    assert!(
+        cause.contains(node) && ended.stdout.contains(&format!("    {node} got ")),
+        "{mistake}: {ended:?}"
+    );
+    assert!(ended.stdout.contains("  1. ") && ended.stdout.contains(" asks n"), "{mistake}: {ended:?}");
+    let page = folder.read("run/index.html");
+    assert!(page.contains("Why it failed") && page.contains(&format!("{node} got ")), "{mistake}");
+    cause
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn common_mistakes_are_named_in_virtual_time() {
+    let folder = Folder::new();
+    for (mistake, expected) in [
+        ("ignores", "Failed compare-and-swap ignored: "),
+        ("gives-up", "Gave up too early: "),
+        ("sleeps", "Stalled after a failed compare-and-swap: "),
+        ("reads-forever", "Endless retries: after lin-kv refused "),
+        ("no-reread", "Retry without rereading: "),
+        ("no-create", "lacks create_if_not_exists"),
+        ("never-unlocks", "Lock not released: "),
+        ("blocks", "Blocked read loop: "),
+        ("drops-answers", "Answer ignored: "),
+        ("no-reply", " did not answer `add "),
+        ("maximum", "Maximum of totals: "),
+        ("overwrite", "Total overwritten: "),
+        ("floats", "Rounding error: "),
+        ("slow", "gossips too slowly"),
+    ] {
+        let cause = cause_of(&folder, mistake, "--virtual --node-count 3");
+        assert!(cause.contains(expected), "{mistake}: {cause}");
+    }
+    let cause = cause_of(&folder, "overlaps", "--virtual --node-count 1 --concurrency 3");
+    assert!(cause.starts_with("Overlapping swaps: "), "{cause}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn common_mistakes_are_named_in_real_time() {
+    let folder = Folder::new();
+    for (mistake, expected) in
+        [("ignores", "Failed compare-and-swap ignored: "), ("blocks", "Blocked read loop: ")]
+    {
+        let cause = cause_of(&folder, mistake, "--node-count 3");
+        assert!(cause.starts_with(expected), "{mistake}: {cause}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_second_init_ok_is_named() {
+    let folder = Folder::new();
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
+    let options = "-w g-counter --node-count 1 --time-limit 1 --virtual";
+    let ended = folder.quipu(&format!("test {options} --bin python3 -- {program} init-twice"));
+    assert!(ended.line("mistake").starts_with("n0 answered init twice: "), "{ended:?}");
+}
+
+#[test]
+fn the_page_and_the_list_name_the_challenge_and_the_page_has_its_goals() {
+    let folder = Folder::new();
+    let ended = folder.quipu("challenge 1 --seed 1");
+    let page = folder.read(ended.line("page"));
+    assert!(page.contains("<h1>Challenge 1: Echo") && page.contains(">Goals</h2>"), "{ended:?}");
+    assert!(folder.read("store/index.html").contains(">Challenge 1: Echo"));
 }
 
 /// Keeps each log in the memory of the node that was asked.
@@ -57,10 +137,7 @@ fn logs_in_the_memory_of_each_node_are_named() {
     let options = "-w kafka --node-count 2 --concurrency 2n --rate 100 --time-limit 2 --quiet-time 0.5";
     let ended = folder.quipu(&format!("test {options} --out run --bin python3 -- logs.py"));
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(
-        ended.line("cause").contains(" keeps its data to itself, and sends nothing to other nodes"),
-        "{ended:?}"
-    );
+    assert!(ended.line("cause").contains(" had kept its data to itself"), "{ended:?}");
     assert_eq!(ended.line("lesson"), "quipu learn logs");
 }
 
@@ -69,13 +146,16 @@ fn logs_in_the_memory_of_each_node_are_named() {
 fn every_lesson_that_a_cause_names_exists() {
     let lessons = [
         "amnesia",
+        "compare-and-swap",
         "fences",
+        "fixed-point",
         "g-counter",
         "gossip",
         "key-per-node",
         "linearizability",
         "logs",
         "lost-update",
+        "maximum",
         "retries",
         "stale-reads",
         "transactions",

@@ -153,7 +153,7 @@ fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
 fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed() {
     let ended = tested(&Folder::new(), "--seed 1 --bin ./counter.py -- traceback");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.line("stderr").starts_with("the last lines of n0"), "{ended:?}");
+    assert!(ended.line("stderr").starts_with("the last lines of n"), "{ended:?}");
     assert!(ended.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"), "no control characters: {ended:?}");
 }
 

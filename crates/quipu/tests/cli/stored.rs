@@ -46,7 +46,7 @@ fn a_history_of_maelstrom_is_judged_and_a_broken_one_explained() {
     let ended = folder.quipu("analyze history.edn");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     assert_eq!(ended.line("workload"), "1 duplicate id, e.g. 7 (2 times)");
-    assert!(ended.stdout.starts_with("history.edn under unique-ids\n"), "{ended:?}");
+    assert!(ended.stdout.starts_with("Test of `history.edn` with the unique-ids workload\n"), "{ended:?}");
     assert!(ended.stdout.lines().last().unwrap().starts_with("Analysis invalid!"));
 
     fs::write(folder.path("history.edn"), format!("{events}\n{{:type")).unwrap();
@@ -70,7 +70,7 @@ fn a_history_may_come_from_stdin() {
     let output = command.args(["analyze", "-"]).stdin(stdin).current_dir(&folder.0).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let told = String::from_utf8(output.stdout).unwrap();
-    assert!(told.starts_with("stdin under txn-list-append\n"), "{told}");
+    assert!(told.starts_with("Test of `stdin` with the txn-list-append workload\n"), "{told}");
     assert!(told.contains("\nmodel        strict-serializable (assumed, "), "{told}");
     assert!(folder.path("analysis/index.html").exists());
 }

@@ -141,5 +141,5 @@ fn explore_counts_the_runs_in_which_a_fault_occurred() {
 fn a_stale_key_is_named_although_another_key_shows_the_sum() {
     let options = "--node-count 2 --rate 4 --time-limit 1 --seed 22 --seeds 1 --shrink-runs 200";
     let ended = Folder::new().quipu(&format!("explore --node keys {options}"));
-    assert!(ended.line("cause").contains("one of them from an old state"), "{ended:?}");
+    assert!(ended.line("cause").contains("Stale read: seq-kv "), "{ended:?}");
 }

@@ -86,5 +86,5 @@ fn several_tests_in_a_row_go_on_with_the_next_seed_and_stop_at_the_first_failure
     let seed = failing_seed(&folder);
     let ended = folder.quipu(&format!("{TEST} --node cas --seed {seed} --test-count 3"));
     assert_eq!(ended.code, Some(1));
-    assert_eq!(ended.stdout.matches("cas under g-counter").count(), 1);
+    assert_eq!(ended.stdout.matches("Test of `cas` with the g-counter workload").count(), 1);
 }

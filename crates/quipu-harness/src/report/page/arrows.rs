@@ -14,6 +14,8 @@ use super::text::{escape, shorten, span};
 pub(super) struct Labels {
     /// The centres of all characters and marks so far.
     taken: Vec<Point>,
+    /// The arrows so far, from end to end.
+    lines: Vec<(Point, Point)>,
     markup: String,
     /// Crosses and badges, which no label may hide.
     above: String,
@@ -23,6 +25,9 @@ type Point = (f64, f64);
 
 /// The smallest distance between the centres of two characters of different labels.
 const CLEARANCE: f64 = 12.0;
+
+/// Number of points by which an arrow keeps the label of a fault away.
+const LINE_POINTS: u32 = 80;
 
 /// The lengths to which a label is shortened, one after the other, until it fits.
 const LENGTHS: [usize; 4] = [usize::MAX, 20, 12, 7];
@@ -101,6 +106,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
         words.push_str(" ✗ lost");
     }
     labels.along(&words, from, end, &class);
+    labels.lines.push((from, end));
 }
 
 /// A line with an arrowhead that just touches the lane.
@@ -156,11 +162,19 @@ impl Labels {
         self.taken.iter().all(|other| (other.0 - x).powi(2) + (other.1 - y).powi(2) >= CLEARANCE.powi(2))
     }
 
-    /// Places a label that ends at `right`, in the first free line from `top` on.
+    /// Places a label as near to `right` as possible, in the first line from `top` on that is free of labels and arrows. No label
+    /// of an arrow can be placed afterwards.
     pub(super) fn at_right(&mut self, words: &str, (right, top): Point, class: &str) {
+        for (from, to) in std::mem::take(&mut self.lines) {
+            let at = |share: f64| (from.0 + (to.0 - from.0) * share, from.1 + (to.1 - from.1) * share);
+            self.taken.extend((0..=LINE_POINTS).map(|point| at(f64::from(point) / f64::from(LINE_POINTS))));
+        }
         let candidates = |words: &str| {
             let x = right - words.chars().count() as f64 * CHARACTER / 2.0;
-            (0..10).map(|line| (x, top + 7.0 * f64::from(line))).collect()
+            // The left margin holds the times.
+            let places =
+                (0..20).map(|step| x - 40.0 * f64::from(step)).filter(|left| *left >= 64.0 + right - x);
+            places.flat_map(|x| (0..10).map(move |line| (x, top + 7.0 * f64::from(line)))).collect()
         };
         self.put(words, &candidates, 0.0, class);
     }

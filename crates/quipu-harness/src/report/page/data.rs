@@ -8,7 +8,7 @@ use serde::Serialize;
 /// long as the run: [`render`](super::render) embeds only a limited part, and the page states how much.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PageData {
-    /// The workload and the node, e.g. `g-counter on cas`.
+    /// The challenge or the workload, and the node, e.g. `g-counter on cas`.
     pub title: String,
     /// The node: the name of a built-in one, or the program.
     pub node: String,
@@ -56,6 +56,10 @@ pub struct PageData {
     pub messages_total: u64,
     /// The causes of a failure.
     pub causes: Vec<PageCause>,
+    /// The log of the node at fault.
+    pub log: Option<PageLog>,
+    /// The goals of the run's challenge.
+    pub goals: Vec<PageGoal>,
     /// The smallest contradictions in the history.
     pub proofs: Vec<PageProof>,
     /// The story in sentences; empty for long runs.
@@ -152,7 +156,7 @@ pub struct PageCause {
     pub sentence: String,
     /// False if it is only a possible cause.
     pub sure: bool,
-    /// The name of the lesson that explains it.
+    /// The name of the lesson that explains it; empty if there is none.
     pub lesson: String,
     /// The id of the decisive message.
     pub message: Option<u64>,
@@ -160,6 +164,28 @@ pub struct PageCause {
     pub story: Vec<String>,
     /// The same messages as a diagram.
     pub picture: Option<String>,
+}
+
+/// The last lines that a node wrote on stderr.
+#[derive(Clone, Debug, Serialize)]
+pub struct PageLog {
+    /// The node's name.
+    pub node: String,
+    /// The lines; empty if only other nodes wrote something.
+    pub lines: Vec<String>,
+}
+
+/// One goal of a challenge.
+#[derive(Clone, Debug, Serialize)]
+pub struct PageGoal {
+    /// The demand in words.
+    pub demand: String,
+    /// The measurement in words.
+    pub measured: String,
+    /// Valid if the goal is met. `None` if the value is only reported.
+    pub verdict: Option<Verdict>,
+    /// True if Maelstrom does not check it.
+    pub is_beyond_maelstrom: bool,
 }
 
 /// A few operations that contradict each other.

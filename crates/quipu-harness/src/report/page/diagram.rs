@@ -54,9 +54,6 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     for flight in &flights {
         arrows::reserve(&canvas, flight, &mut labels);
     }
-    for (words, top) in faults {
-        labels.at_right(&words, (canvas.width - 14.0, top + 9.0), "fault-text");
-    }
     // The decisive message has the first choice of a place for its label.
     for is_decisive in [true, false] {
         for flight in flights.iter().filter(|flight| shown.is_decisive(flight.message.id) == is_decisive) {
@@ -64,6 +61,9 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
         }
     }
     canvas.events(&mut labels);
+    for (words, top) in faults {
+        labels.at_right(&words, (canvas.width - 14.0, top + 9.0), "fault-text");
+    }
     labels.write_into(&mut canvas.svg);
     Some(canvas.finish())
 }
@@ -118,10 +118,12 @@ impl<'a> Canvas<'a> {
                 continue;
             }
             let (width, height) = (self.width - 70.0, to - from);
+            let words = format!("{}: {}", fault.kind, fault.text);
             self.put(format_args!(
-                "<rect class='fault' x='60' y='{from:.1}' width='{width:.1}' height='{height:.1}'/>"
+                "<rect class='fault' x='60' y='{from:.1}' width='{width:.1}' height='{height:.1}'><title>{}</title></rect>",
+                escape(&words)
             ));
-            shaded.push((shorten(&format!("{}: {}", fault.kind, fault.text), 60), from));
+            shaded.push((shorten(&words, 60), from));
         }
         shaded
     }

@@ -7,10 +7,11 @@ use quipu_sim::{Endpoint, LossCause, TraceEvent, TraceKind};
 use serde_json::Value as Json;
 
 use super::data::{
-    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage, PageMistake,
-    PageOperation, PageOutcome, PageReadCheck, Verdict,
+    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal, PageLog,
+    PageMessage, PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
 use super::{proof, why};
+use crate::cause::culprit;
 use crate::cause::story::Sentence;
 use crate::check::{Checked, Finding, Validity};
 use crate::history::{Action, Operation, Options, Outcome, Run, fault_window};
@@ -41,8 +42,10 @@ impl PageData {
         let operations = operations(run, checked);
         Self {
             causes: why::causes(run, checked, &operations),
+            log: culprit::log(options, run, checked).map(|log| PageLog { node: log.node, lines: log.lines }),
+            goals: checked.goals.iter().map(PageGoal::from).collect(),
             proofs: proof::proofs(&run.history, checked),
-            title: format!("{} on {}", options.workload, labels.node),
+            title: format!("{} on {}", subject(options), labels.node),
             node: labels.node.into(),
             command: labels.command.into(),
             seed: Some(options.seed),
@@ -69,6 +72,12 @@ impl PageData {
             files: labels.files.to_vec(),
         }
     }
+}
+
+/// The challenge of a run, or else its workload.
+pub(crate) fn subject(options: &Options) -> String {
+    let title = options.challenge.map(|challenge| format!("Challenge {challenge}: {}", challenge.title()));
+    title.unwrap_or_else(|| options.workload.to_string())
 }
 
 impl From<Validity> for Verdict {
@@ -186,7 +195,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
 }
 
 pub(super) fn faults(run: &Run) -> Vec<PageFault> {
-    let windows = fault_window::windows(&run.faults, run.ended);
+    let windows = fault_window::effective_windows(&run.faults, run.ended);
     windows
         .into_iter()
         .map(|window| PageFault {

@@ -14,7 +14,7 @@ const TEMPLATE: &str = include_str!("list.html");
 pub struct ListedRun {
     /// The path of its folder, relative to the list.
     pub place: String,
-    /// The workload.
+    /// The challenge, or else the workload.
     pub workload: String,
     /// The node or the program.
     pub node: String,

@@ -15,6 +15,7 @@ mod data;
 mod diagram;
 mod embed;
 mod from_run;
+mod goals;
 mod list;
 mod plots;
 mod proof;
@@ -31,12 +32,12 @@ mod sample;
 mod tests;
 
 pub use data::{
-    Figure, FinalRead, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage,
-    PageMistake, PageOperation, PageOutcome, PageProof, PageReadCheck, Verdict,
+    Figure, FinalRead, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal,
+    PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageProof, PageReadCheck, Verdict,
 };
 pub use diagram::{SMALL_RUN_MESSAGES_MAX, diagram_svg};
 pub use from_run::RunLabels;
-pub(crate) use from_run::from_trace;
+pub(crate) use from_run::{from_trace, subject};
 pub use list::{ListedRun, render_list};
 
 use text::escape;
@@ -66,6 +67,7 @@ pub fn render(data: &PageData) -> String {
         "data" => json.clone(),
         "header" => sections::header(data),
         "why" => why::section(data),
+        "goals" => goals::section(data),
         "proofs" => proof::section(data),
         "story" => sections::story(data),
         "figures" => sections::figures(data),

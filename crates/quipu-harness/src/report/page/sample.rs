@@ -227,7 +227,7 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
         check(
             "read-your-writes",
             violations / 3,
-            "n1 read 47; with its own acknowledged adds it must be 51 to 63",
+            "n1 read 47; with its own acknowledged adds it must be between 51 and 63",
         ),
         check("monotonic", violations, "n1 read 44 after it had read 47"),
         check("final-reads-present", 0, ""),

@@ -67,7 +67,9 @@ fn reason(data: &PageData) -> String {
             let said = failed(Verdict::Invalid).find_map(|finding| finding.sentence.clone());
             said.unwrap_or_else(|| match failed(Verdict::Invalid).next() {
                 Some(finding) => format!("The check “{}” failed.", finding.name),
-                None => format!("The checks of every read found {}.", counted(violations, "violation")),
+                None => {
+                    format!("Quipu’s additional checks of reads found {}.", counted(violations, "violation"))
+                }
             })
         }
         Verdict::Unknown => failed(Verdict::Unknown)
@@ -75,7 +77,7 @@ fn reason(data: &PageData) -> String {
             .unwrap_or_else(|| "There is not enough data for a verdict.".into()),
         Verdict::Valid if violations > 0 => {
             format!(
-                "Maelstrom’s checks pass. The checks of every read, which do not affect the verdict, found {}.",
+                "Maelstrom’s checks pass. Quipu’s additional checks of reads found {}, which would fail the run with --strict.",
                 counted(violations, "violation")
             )
         }
@@ -176,15 +178,15 @@ pub(super) fn checks(data: &PageData) -> String {
         row(&mut rows, &check.name, "every read", &chip(verdict, word), &found);
     }
     let counts = if data.strict {
-        "affect the verdict too (<code>--strict</code>)"
-    } else if data.findings.iter().any(|finding| finding.name == "challenge") {
-        "affect the verdict if they are goals of the challenge"
+        "With <code>--strict</code>, a violation in one of them fails the run"
+    } else if data.goals.is_empty() {
+        "A violation in one of them fails the run only with <code>--strict</code>"
     } else {
-        "are reported, but do not affect the verdict"
+        "Only those listed under Goals can fail the run"
     };
     format!(
         "<section aria-labelledby='checks-title'><h2 id='checks-title'>Checks</h2>\
-         <p class='lead'>Maelstrom’s verdict: {}. The checks of every read {counts}.</p>\
+         <p class='lead'>Maelstrom’s verdict: {}. Quipu adds the checks marked “every read”. {counts}.</p>\
          <div class='scroll'><table class='stacked'><thead><tr><th scope='col'>Check</th><th scope='col'>Source</th><th scope='col'>Verdict</th>\
          <th scope='col'>Found</th></tr></thead><tbody>{rows}</tbody></table></div></section>",
         chip(data.maelstrom, data.maelstrom.word())

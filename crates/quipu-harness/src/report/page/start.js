@@ -42,6 +42,17 @@ for (const button of document.querySelectorAll('[data-view]')) {
 
 for (const picture of document.querySelectorAll('.quipu-diagram')) picture.setAttribute('role', 'group');
 
+// On a phone, a diagram fits the screen, and this button shows it in a readable size.
+for (const picture of document.querySelectorAll('figure .quipu-diagram')) {
+  const button = document.createElement('button');
+  Object.assign(button, { type: 'button', className: 'enlarge', textContent: 'Enlarge' });
+  button.addEventListener('click', () => {
+    button.textContent = picture.classList.toggle('enlarged') ? 'Fit to screen' : 'Enlarge';
+    picture.querySelector('.decisive')?.scrollIntoView({ block: 'nearest', inline: 'center' });
+  });
+  picture.closest('figure')?.prepend(button);
+}
+
 // The titles of arrows in a small run's diagram describe the messages. Show them without delay, and on focus.
 for (const arrow of document.querySelectorAll('.quipu-diagram [tabindex]')) {
   const title = arrow.querySelector('title');

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::data::{PageCause, PageData, PageOperation};
+use super::data::{PageCause, PageData, PageLog, PageOperation};
 use super::diagram::diagram_svg;
 use super::from_run::{faults, from_trace};
 use super::sections::items;
@@ -21,7 +21,8 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
     let told = run.trace.iter().filter(|event| cause.told_by.contains(&event.id));
     let (messages, events) = from_trace(told, &story);
     let began = messages.first().map_or(0, |message| message.sent);
-    let ended = messages.iter().flat_map(|message| &message.received).max().copied().unwrap_or(began);
+    let times = messages.iter().flat_map(|message| message.received.iter().chain([&message.sent]));
+    let ended = times.max().copied().unwrap_or(began);
     let shown = PageCause {
         sentence: cause.sentence.clone(),
         sure: cause.sure,
@@ -51,23 +52,33 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
     PageCause { picture: diagram_svg(&data), ..shown }
 }
 
-/// The section about the causes; empty if there are none.
+/// The section about the causes and the log of the node at fault; empty if there is neither.
 pub(super) fn section(data: &PageData) -> String {
-    let Some(first) = data.causes.first() else { return String::new() };
+    if data.causes.is_empty() && data.log.is_none() {
+        return String::new();
+    }
     let mut section =
         String::from("<section aria-labelledby='why-title'><h2 id='why-title'>Why it failed</h2>");
     for cause in &data.causes {
         let word = if cause.sure { "" } else { "Possible cause: " };
         put(&mut section, format_args!("<p class='why'>{word}{}.</p>", escape(&cause.sentence)));
     }
-    put(
-        &mut section,
-        format_args!(
-            "<p class='lead'>Related lesson: <code>quipu learn {}</code></p><div class='story'><ol>{}</ol>",
-            escape(&first.lesson),
-            items(&first.story)
-        ),
-    );
+    section.extend(data.causes.first().map(evidence));
+    section.extend(data.log.as_ref().map(log));
+    section + "</section>"
+}
+
+/// The lesson about a cause, and its messages as steps and as a diagram.
+fn evidence(first: &PageCause) -> String {
+    let mut section = String::new();
+    if !first.lesson.is_empty() {
+        let lesson = escape(&first.lesson);
+        put(
+            &mut section,
+            format_args!("<p class='lead'>Related lesson: <code>quipu learn {lesson}</code></p>"),
+        );
+    }
+    put(&mut section, format_args!("<div class='story'><ol>{}</ol>", items(&first.story)));
     if let Some(picture) = &first.picture {
         put(
             &mut section,
@@ -77,8 +88,16 @@ pub(super) fn section(data: &PageData) -> String {
             ),
         );
     }
-    section.push_str("</div></section>");
-    section
+    section + "</div>"
+}
+
+fn log(log: &PageLog) -> String {
+    let node = escape(&log.node);
+    if log.lines.is_empty() {
+        return format!("<p class='lead'>{node} wrote nothing on stderr.</p>");
+    }
+    let lines = escape(&log.lines.join("\n"));
+    format!("<h3 class='log-title'>The last lines of {node}’s log</h3><pre class='log'>{lines}</pre>")
 }
 
 fn put(section: &mut String, text: std::fmt::Arguments<'_>) {

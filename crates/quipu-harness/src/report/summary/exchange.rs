@@ -3,8 +3,9 @@
 use quipu_maelstrom::{decode_request, in_reply_to};
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
-use crate::check::{Checked, Validity};
-use crate::history::{Answer, Operation, Options, Run, first_client};
+use crate::cause::culprit;
+use crate::check::Checked;
+use crate::history::{Answer, Options, Run, first_client};
 use crate::words::printable;
 
 /// Maximum length of a message in the summary, in characters.
@@ -12,7 +13,7 @@ const BODY_CHARS: usize = 300;
 
 /// Shows the request and the reply of one operation that makes the run fail. Empty if no single reply is to blame.
 pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(index) = wrong_operation(options, run, checked) else { return Vec::new() };
+    let Some(index) = culprit::wrong_reply(options, run, checked) else { return Vec::new() };
     let op = &run.history[index];
     let (request, reply) = bodies(options, run, index).unzip();
     let request = request.map_or_else(|| op.action.to_string(), str::to_owned);
@@ -24,20 +25,6 @@ pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<Stri
         format!("request      to n{}{when}: {}", op.node, printable(&request, BODY_CHARS)),
         format!("reply        {}", printable(&reply, BODY_CHARS)),
     ]
-}
-
-/// The index of the first operation that a failed check objects to.
-fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
-    let first = |is_wrong: &dyn Fn(&Operation) -> bool| run.history.iter().position(is_wrong);
-    let never_succeeds = |op: &Operation| checked.stats.by_function[op.action.name()].ok == 0;
-    let mut failed = checked.findings.iter().filter(|finding| finding.validity == Validity::Invalid);
-    let of_finding = failed.find_map(|finding| match finding.name {
-        "stats" => first(&never_succeeds),
-        "availability" => first(&|op| !op.is_ok()),
-        _ => finding.wrong_reply,
-    });
-    let mut counted = checked.reads.iter().filter(|check| options.strict || checked.requires(check.name));
-    of_finding.or_else(|| counted.find_map(|check| Some(check.examples.first()?.operation)))
 }
 
 /// The bodies of an operation's request and of the reply to it, as far as they were recorded.

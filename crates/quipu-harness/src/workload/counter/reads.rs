@@ -59,7 +59,11 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
         bounds.note(
             index,
             outside.then(|| {
-                format!("n{} read {value}; the adds invoked by then allow {least} to {most}", read.node)
+                format!(
+                    "n{} read {value}; with the adds sent by then it must be {}",
+                    read.node,
+                    range(least, most)
+                )
             }),
         );
         let (own_plus, own_minus) = acknowledged[usize::from(read.node)].before(read.invoked, false);
@@ -70,8 +74,9 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             index,
             missing.then(|| {
                 format!(
-                    "n{} read {value}; with its own acknowledged adds it must be {low} to {high}",
-                    read.node
+                    "n{} read {value}; with its own acknowledged adds it must be {}",
+                    read.node,
+                    range(low, high)
                 )
             }),
         );
@@ -79,6 +84,11 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
     let mut checks = vec![bounds, own_writes];
     checks.extend(finals(history));
     checks
+}
+
+/// `3`, or `between 3 and 5`.
+fn range(low: i128, high: i128) -> String {
+    if low == high { low.to_string() } else { format!("between {low} and {high}") }
 }
 
 /// Checks that no acceptable final read counts a refused add, and that all acceptable final reads agree.

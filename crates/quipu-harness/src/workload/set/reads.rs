@@ -44,14 +44,17 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
         let missing = own.find(|(_, place)| !is_shown[*place]).map(|(_, place)| elements.ids[*place]);
         own_writes.note(
             index,
-            missing.map(|id| format!("n{} does not show {id}, which it had acknowledged", op.node)),
+            missing.map(|id| format!("a read at n{} lacks element {id}, which it had acknowledged", op.node)),
         );
         let seen = seen.entry(op.node).or_insert_with(|| vec![NEVER; elements.ids.len()]);
         let gone = seen.iter().zip(&is_shown).position(|(at, is_shown)| *at < op.invoked && !is_shown);
         monotonic.note(
             index,
             gone.map(|place| {
-                format!("n{} does not show {}, which it had shown before", op.node, elements.ids[place])
+                format!(
+                    "a read at n{} lacks element {}, which an earlier read there returned",
+                    op.node, elements.ids[place]
+                )
             }),
         );
         for (at, _) in seen.iter_mut().zip(&is_shown).filter(|(_, is_shown)| **is_shown) {

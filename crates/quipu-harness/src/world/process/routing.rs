@@ -123,8 +123,16 @@ impl ProcessWorld {
         };
         let in_reply_to = quipu_maelstrom::in_reply_to(body);
         let Some(gone) = client.and_then(|client| self.clients.gave_up_on(client, in_reply_to)) else {
+            let has_left = client.is_some_and(|client| self.clients.has_left(client));
+            let is_init_ok = |body: Body| body.get("type").and_then(Value::as_text) == Some("init_ok");
+            if has_left && parse_body(body).is_ok_and(is_init_ok) {
+                let problem = format!(
+                    "{dest} already had its init_ok; if a library answers init, your handler must not reply too"
+                );
+                return Refusal::Mistake(MistakeKind::SecondInitOk, problem);
+            }
             let problem = match client {
-                Some(client) if self.clients.has_left(client) => format!("{dest} has left the network"),
+                Some(_) if has_left => format!("{dest} has left the network"),
                 _ => format!("{} is unknown", quoted(dest)),
             };
             return Refusal::Mistake(MistakeKind::UnknownDestination, problem);

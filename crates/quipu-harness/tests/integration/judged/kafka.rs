@@ -113,7 +113,7 @@ fn hard(options: &mut Options) {
 fn wrong() -> Vec<Case> {
     vec![
         Case::wrong("keeps its logs to itself", "the same offset", node(by_itself))
-            .because("keeps its data to itself"),
+            .because("had kept its data to itself"),
         Case::wrong(
             "overwrites the logs of others",
             "the same offset",

@@ -65,7 +65,7 @@ fn is_error(reply: &Reply, wanted: ErrorKind) -> bool {
 fn wrong() -> Vec<Case> {
     vec![
         Case::wrong("keeps its registers to itself", WRONG, node(by_itself))
-            .because("keeps its data to itself"),
+            .because("had kept its data to itself"),
         Case::wrong(
             "reads old states of a store",
             WRONG,

@@ -163,7 +163,7 @@ fn built_in(kind: NodeKind) -> MakeNode {
 fn lists() -> Vec<Case> {
     vec![
         Case::wrong("keeps its lists to itself", "in different orders", node(by_itself))
-            .because("keeps its data to itself"),
+            .because("had kept its data to itself"),
         Case::wrong("reads old states of a store", OUTDATED, built_in(NodeKind::StaleTxn))
             .with(|options| (options.latency, options.rate) = (0, 100.0)),
         Case::wrong(
@@ -194,7 +194,7 @@ fn lists() -> Vec<Case> {
         ),
         Case::wrong(
             "executes only the first operation",
-            "other operations",
+            "does not repeat the operations",
             asked(NodeKind::LinTxn, |(), _, request| match request {
                 Request::Transact(operations) => Request::Transact(operations[..1].into()),
                 other => other,

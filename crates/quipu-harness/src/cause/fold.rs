@@ -1,0 +1,125 @@
+//! Folds the idle and repeated steps of a story, such as polls, retries and gossip on a timer.
+//!
+//! A step that is left out is counted at an earlier step with the same text. In a long stretch without clients and
+//! faults, steps that differ only in their numbers count as the same.
+
+use std::collections::BTreeMap;
+
+use quipu_node::Time;
+
+use super::story::Sentence;
+use crate::words::counted;
+
+/// Stories up to this length are not folded.
+const SHORT: usize = 30;
+
+/// Stories up to this length keep the steps that differ in their numbers.
+const MEDIUM: usize = 80;
+
+/// Minimum number of equal steps that are folded.
+const REPEATS_MIN: usize = 8;
+
+/// Number of steps at the beginning of a stretch in which numbers matter.
+const STRETCH: usize = 16;
+
+/// Folds the steps for which `is_idle` holds, and adds a sentence for each gap of at least a second.
+pub(super) fn fold(mut told: Vec<Sentence>, is_idle: impl Fn(&Sentence) -> bool) -> Vec<Sentence> {
+    let idle: Vec<bool> = told.iter().map(|sentence| told.len() > SHORT && is_idle(sentence)).collect();
+    let folded_into = folded_into(&told, &idle);
+    let mut counts: BTreeMap<usize, (usize, bool)> = BTreeMap::new();
+    for (index, first) in folded_into.iter().enumerate() {
+        let Some(first) = *first else { continue };
+        let (count, differs) = counts.entry(first).or_default();
+        *count += 1;
+        *differs |= told[index].text != told[first].text;
+    }
+    for (first, (count, differs)) in counts {
+        let repeats = counted(count, if differs { "similar step" } else { "more time" });
+        told[first].text = format!("{} (and {repeats})", told[first].text);
+    }
+
+    let mut story = Vec::new();
+    let (mut last, mut has_repeats): (Option<Time>, bool) = (None, false);
+    for (sentence, first) in told.into_iter().zip(folded_into) {
+        if first.is_some() {
+            has_repeats = true;
+            continue;
+        }
+        let gap = sentence.at.zip(last).map_or(0.0, |(at, last)| at.since(last).as_secs_f64());
+        if gap >= 1.0 {
+            let what = if has_repeats { "earlier steps repeat" } else { "nothing happens" };
+            story.push(Sentence::new(sentence.at, format!("{what} for {gap:.1} s")));
+        }
+        (last, has_repeats) = (sentence.at, false);
+        story.push(sentence);
+    }
+    story
+}
+
+/// For each step that is left out, the index of the step at which it is counted.
+fn folded_into(told: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for sentence in told {
+        *counts.entry(&sentence.text).or_default() += 1;
+    }
+    let mut by_text: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut by_shape: BTreeMap<String, usize> = BTreeMap::new();
+    let mut folded = vec![None; told.len()];
+    let mut stretch = 0;
+    for (index, Sentence { text, .. }) in told.iter().enumerate() {
+        if !idle[index] {
+            by_shape.clear();
+            stretch = 0;
+            continue;
+        }
+        let equal = by_text.get(&**text).filter(|_| counts[&**text] >= REPEATS_MIN);
+        let similar = || by_shape.get(&shape(text)).filter(|_| stretch >= STRETCH && told.len() > MEDIUM);
+        folded[index] = equal.or_else(similar).copied();
+        if folded[index].is_none() {
+            by_text.insert(text, index);
+            by_shape.insert(shape(text), index);
+            stretch += 1;
+        }
+    }
+    folded
+}
+
+/// The words of a step that have no digits, after its sender and receiver.
+fn shape(text: &str) -> String {
+    let (parties, message) = text.split_once(": ").unwrap_or_default();
+    let words = message.split(|c: char| !c.is_alphanumeric() && c != '_');
+    let words = words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit()));
+    [parties].into_iter().chain(words).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The story of 200 idle steps, 100 ms apart, around a request.
+    fn folded(step: impl Fn(u64) -> String) -> Vec<String> {
+        let text = |index| if index == 100 { "c1 asks n0: read".into() } else { step(index) };
+        let told = (0..=200).map(|index| Sentence::new(Some(Time::from_millis(100 * index)), text(index)));
+        let story = fold(told.collect(), |sentence| !sentence.text.starts_with("c1"));
+        story.into_iter().map(|sentence| sentence.text).collect()
+    }
+
+    #[test]
+    fn equal_steps_are_told_once() {
+        assert_eq!(
+            folded(|_| "n0 asks seq-kv: read total".into()),
+            [
+                "n0 asks seq-kv: read total (and 199 more times)",
+                "earlier steps repeat for 10.0 s",
+                "c1 asks n0: read"
+            ]
+        );
+    }
+
+    #[test]
+    fn steps_that_differ_only_in_numbers_are_folded_and_the_middle_stays() {
+        let story = folded(|index| format!("n0 sends n1: ping {index}"));
+        assert_eq!(story[15], "n0 sends n1: ping 15 (and 84 similar steps)");
+        assert_eq!((&*story[17], story.len()), ("c1 asks n0: read", 34));
+    }
+}

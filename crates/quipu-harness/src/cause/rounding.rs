@@ -1,0 +1,116 @@
+//! Counters that compute with floating-point numbers, so that a read is off by a rounding error.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_node::Value;
+
+use super::timeline::Timeline;
+use super::{Cause, CauseKind};
+use crate::check::AcceptableSums;
+use crate::history::Operation;
+
+/// The usual divisors of amounts, such as 100 for cents.
+const SCALES: [f64; 4] = [100.0, 1000.0, 10.0, 1e6];
+
+/// The largest integer up to which a 64-bit float holds every integer.
+const EXACT_MAX: u128 = 1 << 53;
+
+/// Maximum number of messages that are searched for fractions.
+const MESSAGES_MAX: usize = 2000;
+
+/// Explains a wrong final read that is nearly acceptable.
+pub(super) fn of_final_read(
+    timeline: &Timeline<'_>,
+    acceptable: &AcceptableSums,
+    read: usize,
+) -> Option<Cause> {
+    find(timeline, read, acceptable.intervals().iter().flat_map(|(from, to)| [*from, *to]))
+}
+
+/// Explains a wrong read during the load that is nearly the sum of its node's adds, or of all adds.
+pub(super) fn of_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let sum = |node: Option<u16>| -> i128 {
+        let adds = history[..read].iter().filter(|op| op.is_ok() && node.is_none_or(|node| node == op.node));
+        adds.filter_map(Operation::delta).map(i128::from).sum()
+    };
+    find(timeline, read, [sum(Some(history[read].node)), sum(None)].into_iter())
+}
+
+/// Explains a read that is nearly one of the right sums.
+fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) -> Option<Cause> {
+    let value = timeline.run.history[read].counter()?;
+    let right = sums.min_by_key(|sum| sum.abs_diff(value))?;
+    let error = value.abs_diff(right);
+    if error == 0 || error > (right.unsigned_abs() / 1_000_000_000).max(2) {
+        return None;
+    }
+    let history = &timeline.run.history;
+    let node = history[read].node;
+    let (why, message, sure) = if let Some((id, fraction)) = fraction(timeline) {
+        let from = timeline.passages.get(&id)?.from;
+        (format!("{from} keeps amounts as floating-point numbers, such as {fraction}"), Some(id), true)
+    } else if right.unsigned_abs() > EXACT_MAX {
+        ("a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(), None, false)
+    } else {
+        let scale = SCALES.into_iter().find(|scale| truncated(history, read, *scale) == value)?;
+        (
+            format!("adding the amounts divided by {scale} as floating-point numbers gives that value"),
+            None,
+            false,
+        )
+    };
+    let asked = timeline.operations[read];
+    let reply = asked.reply.map(|(id, _)| id);
+    let sentence = format!("Rounding error: n{node} read {value} instead of {right}; {why}");
+    Some(Cause {
+        sure,
+        operation: Some(read),
+        message: reply,
+        told_by: [message, Some(asked.request), reply].into_iter().flatten().collect(),
+        ..Cause::possible(CauseKind::Rounding, "fixed-point", sentence)
+    })
+}
+
+/// The first message with a fraction that is a scaled add or sum of adds, and that fraction.
+#[expect(clippy::cast_possible_truncation, reason = "the number is rounded, and a cast saturates")]
+fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
+    let mut amounts: BTreeSet<i128> = BTreeSet::new();
+    let mut sums: BTreeMap<Option<u16>, i128> = BTreeMap::new();
+    for op in &timeline.run.history {
+        let Some(delta) = op.delta().map(i128::from) else { continue };
+        for node in [None, Some(op.node)] {
+            let sum = sums.entry(node).or_default();
+            *sum += delta;
+            amounts.extend([delta, *sum]);
+        }
+    }
+    let is_amount = |fraction: &f64| {
+        SCALES.iter().map(|scale| fraction * scale).any(|scaled| {
+            let is_whole = (scaled - scaled.round()).abs() <= scaled.abs() * 1e-12;
+            is_whole && amounts.contains(&(scaled.round() as i128))
+        })
+    };
+    let of_nodes = timeline.passages.iter().filter(|(_, it)| !it.from.is_client() && !it.to.is_client());
+    of_nodes.take(MESSAGES_MAX).find_map(|(id, _)| {
+        let body = quipu_maelstrom::from_json(timeline.run.bodies.get(*id)?).ok()?;
+        Some((*id, fractions(&body).into_iter().find(is_amount)?))
+    })
+}
+
+/// The numbers in a value that are not whole.
+fn fractions(value: &Value) -> Vec<f64> {
+    match value {
+        Value::Float(float) if float.fract() != 0.0 => vec![*float],
+        Value::List(items) => items.iter().flat_map(fractions).collect(),
+        Value::Map(fields) => fields.values().flat_map(fractions).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The result of adding the scaled adds before a read as floats, scaling the sum back, and truncating it.
+#[expect(clippy::cast_possible_truncation, reason = "the node's mistake is repeated")]
+fn truncated(history: &[Operation], read: usize, scale: f64) -> i128 {
+    let adds = history[..read].iter().filter(|op| op.is_ok()).filter_map(Operation::delta);
+    (adds.map(|delta| delta as f64 / scale).sum::<f64>() * scale) as i128
+}

@@ -1,0 +1,229 @@
+//! Refused compare-and-swaps that a node never made up for.
+//!
+//! The trace does not tell for which request a node sent a swap. A swap belongs to a request that was in progress at its
+//! node from the question to the answer. On a counter, it must also change the number by the delta of that request.
+
+use std::collections::BTreeMap;
+
+use quipu_node::KvRequest;
+
+use super::reading::number;
+use super::stale::key_of;
+use super::timeline::{Exchange, Timeline, quoted};
+use super::{Cause, CauseKind, first_of};
+use crate::history::Operation;
+
+/// Maximum number of requests in progress at one node that are considered.
+const IN_FLIGHT_MAX: usize = 128;
+
+/// Maximum number of mistakes that are searched for a clear example.
+const EXAMPLES_MAX: usize = 32;
+
+/// Maximum number of refused swaps that a cause shows.
+const SHOWN_MAX: usize = 4;
+
+/// The swaps and writes that a node sent for one request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Attempts<'a> {
+    pub(super) refused: Vec<Exchange<'a>>,
+    /// True if a swap or a write succeeded.
+    pub(super) is_done: bool,
+}
+
+/// The attempts of each operation in the history.
+pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
+    let history = &timeline.run.history;
+    let mut changes: BTreeMap<u16, Vec<(usize, usize)>> = BTreeMap::new();
+    for (operation, op) in history.iter().enumerate().filter(|(_, op)| is_change(op)) {
+        let received = timeline.operations[operation].received;
+        changes.entry(op.node).or_default().extend(received.map(|received| (received, operation)));
+    }
+    changes.values_mut().for_each(|changes| changes.sort_unstable());
+
+    let mut attempts = vec![Attempts::default(); history.len()];
+    for exchange in timeline.exchanges.iter().filter(|exchange| !exchange.is_read()) {
+        let (Some(changes), Some(known)) = (changes.get(&exchange.node), timeline.known(exchange)) else {
+            continue;
+        };
+        let asked = timeline.asked(exchange);
+        let begun = changes.partition_point(|(received, _)| *received < asked);
+        let replied =
+            |operation: usize| timeline.operations[operation].reply.map_or(usize::MAX, |(_, at)| at);
+        let fits = |operation: &usize| {
+            let sizes = history[*operation].delta().zip(increase(exchange));
+            replied(*operation) > known
+                && !attempts[*operation].is_done
+                && sizes.is_none_or(|(delta, increase)| i128::from(delta) == increase)
+        };
+        let recent =
+            changes[begun.saturating_sub(IN_FLIGHT_MAX)..begun].iter().map(|(_, operation)| *operation);
+        // Serving the request that ends first leaves the fewest without a swap.
+        match recent.filter(fits).min_by_key(|operation| replied(*operation)) {
+            Some(operation) if exchange.is_refused() => attempts[operation].refused.push(*exchange),
+            Some(operation) => attempts[operation].is_done = true,
+            None => {}
+        }
+    }
+    attempts
+}
+
+/// True unless the operation only reads.
+fn is_change(op: &Operation) -> bool {
+    !matches!(op.action.name(), "read" | "poll" | "list_committed_offsets")
+}
+
+/// The amount by which a swap changes a number. `None` for other requests and values.
+fn increase(exchange: &Exchange<'_>) -> Option<i128> {
+    let KvRequest::CompareAndSwap { from, to, .. } = &exchange.seen.request else { return None };
+    number(Some(to))?.checked_sub(number(Some(from))?)
+}
+
+/// Explains a counter that lacks the adds of refused swaps. `fits` tells whether adding an amount makes the read right.
+pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let attempts = attempts(timeline);
+    let delta = |operation: usize| i128::from(history[operation].delta().unwrap_or(0));
+    let undone = || (0..history.len()).filter(|it| history[*it].is_ok() && !attempts[*it].is_done);
+    let ignored: Vec<_> =
+        undone().filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty()).collect();
+    let Some(first) = ignored.first() else { return dropped(timeline, fits) };
+    // Of two concurrent adds of the same size, one may have been given the refusals of both.
+    let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(undone().map(delta).sum());
+    let example = *ignored.iter().take(EXAMPLES_MAX).find(|it| is_alone(history, **it)).unwrap_or(first);
+    let cause = acknowledged(timeline, example, &attempts[example].refused, ignored.len())?;
+    Some(Cause { sure, ..cause })
+}
+
+/// True if no equal request was in progress at the same node, so that the swaps of the two cannot be confused.
+fn is_alone(history: &[Operation], operation: usize) -> bool {
+    let op = &history[operation];
+    let overlaps = |other: &&Operation| other.invoked <= op.completed && op.invoked <= other.completed;
+    history.iter().filter(overlaps).filter(|other| other.node == op.node && other.action == op.action).count()
+        == 1
+}
+
+/// Finds a change of any data type that was acknowledged although all its swaps were refused.
+pub(super) fn of_any_change(timeline: &Timeline<'_>) -> Option<Cause> {
+    let attempts = attempts(timeline);
+    let is_ignored = |(operation, attempts): &(usize, &Attempts<'_>)| {
+        timeline.run.history[*operation].is_ok() && !attempts.is_done && !attempts.refused.is_empty()
+    };
+    let mut ignored = attempts.iter().enumerate().filter(is_ignored);
+    let (operation, first) = ignored.next()?;
+    acknowledged(timeline, operation, &first.refused, 1 + ignored.count())
+}
+
+/// The cause for an operation that was acknowledged after these refusals. There are `count` such operations.
+fn acknowledged(
+    timeline: &Timeline<'_>,
+    operation: usize,
+    refused: &[Exchange<'_>],
+    count: usize,
+) -> Option<Cause> {
+    let (op, asked) = (&timeline.run.history[operation], timeline.operations[operation]);
+    let last = refused.last()?;
+    let (node, service, action) = (op.node, last.service, quoted(&op.action));
+    let own = rival(timeline, last).filter(|_| refused.len() == 1);
+    let (kind, sentence) = match (own, refused.len()) {
+        (Some(own), _) => {
+            let overlap = overlap(own, last);
+            (CauseKind::OverlappingSwaps, format!("{overlap}, but n{node} acknowledged {action}"))
+        }
+        (None, 1) => (
+            CauseKind::RefusalIgnored,
+            format!(
+                "Failed compare-and-swap ignored: {service} refused n{node}'s {}, but n{node} acknowledged {action} \
+                 without a retry",
+                quoted(&last.seen.request)
+            ),
+        ),
+        (None, swaps) => (
+            CauseKind::RefusalIgnored,
+            format!(
+                "Gave up too early: {service} refused all {swaps} compare-and-swaps that n{node} sent for {action}, \
+                 but n{node} acknowledged it",
+            ),
+        ),
+    };
+    let shown = refused.iter().rev().take(SHOWN_MAX).chain(own).flat_map(Exchange::messages);
+    let reply = asked.reply.map(|(id, _)| id);
+    Some(Cause {
+        operation: Some(operation),
+        message: reply,
+        told_by: shown.chain([asked.request]).chain(reply).collect(),
+        ..Cause::possible(kind, "compare-and-swap", sentence + &first_of(count))
+    })
+}
+
+/// The cause if a counter lacks exactly what all refused swaps would have added. Its nodes acknowledge first, and swap
+/// later.
+fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
+    let refused = timeline.exchanges.iter().filter(|exchange| exchange.is_refused());
+    let refused: Vec<_> = refused.filter(|exchange| increase(exchange).is_some_and(|by| by != 0)).collect();
+    let first = *refused.first()?;
+    let amount = refused.iter().filter_map(|exchange| increase(exchange)).try_fold(0, i128::checked_add)?;
+    let own = rival(timeline, first);
+    let (kind, what) = match own {
+        Some(own) => (CauseKind::OverlappingSwaps, overlap(own, first)),
+        None => (
+            CauseKind::RefusalIgnored,
+            format!(
+                "Failed compare-and-swap ignored: {} refused n{}'s {}",
+                first.service,
+                first.node,
+                quoted(&first.seen.request)
+            ),
+        ),
+    };
+    let sentence =
+        format!("{what}, and n{} never added that amount again{}", first.node, first_of(refused.len()));
+    fits(amount).then(|| Cause {
+        sure: true,
+        message: first.answer,
+        told_by: own.into_iter().chain([first]).flat_map(Exchange::messages).collect(),
+        ..Cause::possible(kind, "compare-and-swap", sentence)
+    })
+}
+
+/// Finds two swaps of one node and key that were in flight together. A correct node may send such swaps, so this is the
+/// last resort for a wrong sum.
+pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
+    let swaps = || timeline.exchanges.iter().filter(|exchange| increase(exchange).is_some_and(|by| by != 0));
+    let pairs = || swaps().filter_map(|second| Some((in_flight(timeline, second).next()?, second)));
+    let (first, second) = pairs().find(|(_, second)| second.is_refused()).or_else(|| pairs().next())?;
+    Some(Cause {
+        message: Some(second.question),
+        told_by: first.messages().chain(second.messages()).collect(),
+        ..Cause::possible(CauseKind::OverlappingSwaps, "compare-and-swap", overlap(first, second))
+    })
+}
+
+/// The node's own successful swap that got ahead of a refused one.
+fn rival<'t, 'a>(timeline: &'t Timeline<'a>, refused: &'t Exchange<'a>) -> Option<&'t Exchange<'a>> {
+    in_flight(timeline, refused).find(|own| own.seen.changed && own.put() == refused.seen.latest.as_ref())
+}
+
+/// The swaps of the same node and key that were served before `swap`, but not yet answered when it was sent.
+fn in_flight<'t, 'a>(
+    timeline: &'t Timeline<'a>,
+    swap: &'t Exchange<'a>,
+) -> impl Iterator<Item = &'t Exchange<'a>> {
+    let earlier = timeline.exchanges.partition_point(|other| other.served < swap.served);
+    let asked = timeline.asked(swap);
+    timeline.exchanges[..earlier].iter().rev().take(IN_FLIGHT_MAX).filter(move |other| {
+        (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
+            && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })
+            && timeline.known(other).is_some_and(|known| known > asked)
+    })
+}
+
+fn overlap(first: &Exchange<'_>, second: &Exchange<'_>) -> String {
+    format!(
+        "Overlapping swaps: n{} had {} and {} in flight together; {} {} the second",
+        second.node,
+        quoted(&first.seen.request),
+        quoted(&second.seen.request),
+        second.service,
+        if second.is_refused() { "refused" } else { "accepted" }
+    )
+}

@@ -1,0 +1,140 @@
+//! Counters whose nodes exchange one total, and merge it by a maximum or by overwriting their own.
+//!
+//! The run is replayed with that merge, for each integer field of the messages. If the replay ends with the value read,
+//! the first merge that drops an add is the cause.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_sim::{Endpoint, TraceKind};
+
+use super::timeline::Timeline;
+use super::{Cause, CauseKind};
+
+/// Maximum number of fields that are tried.
+const FIELDS_MAX: usize = 8;
+
+/// Number of messages whose fields are tried.
+const SAMPLE: usize = 64;
+
+#[derive(Clone, Copy, Debug)]
+enum Merge {
+    Maximum,
+    Overwrite,
+}
+
+/// A node during a replay.
+#[derive(Clone, Debug, Default)]
+struct Replica {
+    total: i128,
+    /// The state of a correct counter: for each node, the number and the sum of its adds.
+    counts: BTreeMap<u16, (usize, i128)>,
+    /// The request of its last add.
+    last_add: Option<u64>,
+}
+
+/// A merge that dropped adds.
+#[derive(Clone, Debug)]
+struct Loss {
+    message: u64,
+    sentence: String,
+    adds: [Option<u64>; 2],
+}
+
+/// Explains a wrong read by a merge of totals.
+pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
+    let between_nodes = timeline.passages.iter().filter(|(_, passage)| passage.is_between_nodes());
+    let sample = between_nodes.rev().take(SAMPLE).filter_map(|(id, _)| timeline.run.bodies.integers(*id));
+    let fields: BTreeSet<String> = sample.flat_map(|(_, numbers)| numbers).map(|(name, _)| name).collect();
+    let loss = fields.iter().take(FIELDS_MAX).find_map(|field| {
+        [Merge::Maximum, Merge::Overwrite].into_iter().find_map(|merge| {
+            let (total, loss) = replay(timeline, read, field, merge)?;
+            loss.filter(|_| total == value)
+        })
+    })?;
+    let asked = timeline.operations[read];
+    let told_by = loss.adds.into_iter().chain([asked.reply.map(|(id, _)| id)]).flatten();
+    Some(Cause {
+        sure: true,
+        operation: Some(read),
+        message: Some(loss.message),
+        told_by: told_by.chain([loss.message, asked.request]).collect(),
+        ..Cause::possible(CauseKind::TotalsMerged, "maximum", loss.sentence)
+    })
+}
+
+/// The total of the reader when it answers, and the first merge that dropped adds.
+fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Option<(i128, Option<Loss>)> {
+    let run = timeline.run;
+    let (_, replied) = timeline.operations[read].reply?;
+    let adds = run.history.iter().zip(&timeline.operations).filter(|(op, _)| !op.is_refused());
+    let adds: BTreeMap<usize, i64> = adds.filter_map(|(op, asked)| asked.received.zip(op.delta())).collect();
+    let mut nodes: BTreeMap<u16, Replica> = BTreeMap::new();
+    let mut sent: BTreeMap<u64, Replica> = BTreeMap::new();
+    let mut first_loss = None;
+    for (at, event) in run.trace[..replied].iter().enumerate() {
+        match (&event.kind, event.from, event.to) {
+            (TraceKind::Crashed, Endpoint::Node(node), _) => _ = nodes.remove(&node),
+            (_, _, Endpoint::Node(node)) if adds.contains_key(&at) => {
+                nodes.entry(node).or_default().add(node, adds[&at].into(), event.id);
+            }
+            (TraceKind::Sent, Endpoint::Node(node), Endpoint::Node(_)) => {
+                let (_, numbers) = run.bodies.integers(event.id)?;
+                if let Some((_, total)) = numbers.into_iter().find(|(name, _)| name == field) {
+                    sent.insert(event.id, Replica { total, ..nodes.entry(node).or_default().clone() });
+                }
+            }
+            (TraceKind::Received | TraceKind::Duplicated, Endpoint::Node(from), Endpoint::Node(to)) => {
+                let Some(theirs) = sent.get(&event.id) else { continue };
+                let mine = nodes.entry(to).or_default();
+                let before = mine.total;
+                mine.merge(theirs, merge);
+                if first_loss.is_none() && mine.total != mine.sum() {
+                    let sentence = merge.sentence((to, before), (from, theirs.total), mine.sum());
+                    let adds = [mine.last_add, theirs.last_add];
+                    first_loss = Some(Loss { message: event.id, sentence, adds });
+                }
+            }
+            _ => {}
+        }
+    }
+    Some((nodes.get(&run.history[read].node)?.total, first_loss))
+}
+
+impl Replica {
+    fn add(&mut self, me: u16, delta: i128, request: u64) {
+        let (count, sum) = self.counts.entry(me).or_default();
+        *count += 1;
+        *sum += delta;
+        self.total += delta;
+        self.last_add = Some(request);
+    }
+
+    fn merge(&mut self, theirs: &Self, merge: Merge) {
+        for (node, count) in &theirs.counts {
+            let known = self.counts.entry(*node).or_default();
+            *known = (*known).max(*count);
+        }
+        self.total = match merge {
+            Merge::Maximum => self.total.max(theirs.total),
+            Merge::Overwrite => theirs.total,
+        };
+    }
+
+    /// The value of a correct counter.
+    fn sum(&self) -> i128 {
+        self.counts.values().map(|(_, sum)| sum).sum()
+    }
+}
+
+impl Merge {
+    fn sentence(self, (to, mine): (u16, i128), (from, theirs): (u16, i128), sum: i128) -> String {
+        let (name, kept) = match self {
+            Self::Maximum => ("Maximum of totals", mine.max(theirs)),
+            Self::Overwrite => ("Total overwritten", theirs),
+        };
+        format!(
+            "{name}: n{to} had the total {mine}, received the total {theirs} from n{from}, and kept {kept}; the adds \
+             behind both totals sum to {sum}"
+        )
+    }
+}

@@ -1,0 +1,90 @@
+//! Selects the request that explains a run in which nodes answered late, with errors, or not at all.
+
+use quipu_sim::{Endpoint, TraceKind};
+
+use super::timeline::Timeline;
+use super::wait::Wait;
+use super::{Cause, culprit};
+use crate::check::reads::FINAL_READS_PRESENT;
+use crate::check::{Checked, Validity};
+use crate::history::{Answer, MistakeKind, Operation, Options};
+
+/// Explains a request that a failed check counts as unserved.
+pub(super) fn of_failed_check(
+    options: &Options,
+    timeline: &Timeline<'_>,
+    checked: &Checked,
+) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let all =
+        |wanted: &dyn Fn(&Operation) -> bool| (0..history.len()).filter(|it| wanted(&history[*it])).collect();
+    let mut suspects: Vec<usize> = Vec::new();
+    for finding in checked.findings.iter().filter(|finding| finding.validity != Validity::Valid) {
+        suspects.extend::<Vec<usize>>(match finding.name {
+            "stats" => all(&|op| checked.stats.by_function[op.action.name()].ok == 0),
+            "availability" => all(&|op| !op.is_ok()),
+            "node-availability" => finding.blamed.clone(),
+            _ => Vec::new(),
+        });
+    }
+    let is_counted = options.strict || checked.requires(FINAL_READS_PRESENT);
+    if is_counted || checked.workload().validity == Validity::Unknown {
+        suspects.extend(all(&|op| op.is_final && !op.is_ok()));
+    }
+    let wrong = culprit::wrong_reply(options, timeline.run, checked);
+    suspects.extend(wrong.filter(|operation| history[*operation].answer == Answer::Missing));
+    explain(timeline, suspects)
+}
+
+/// Explains any request without an answer. It need not be the reason for the verdict.
+pub(super) fn of_any_request(timeline: &Timeline<'_>) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let cause = explain(timeline, (0..history.len()).filter(|it| history[*it].answer == Answer::Missing))?;
+    Some(Cause { sure: false, ..cause })
+}
+
+fn explain(timeline: &Timeline<'_>, suspects: impl IntoIterator<Item = usize>) -> Option<Cause> {
+    let outages = outages(timeline);
+    let wait = |operation: usize| {
+        let wait = Wait::of(timeline, operation)?;
+        let is_down =
+            |(node, from, to): &Outage| *node == wait.op.node && *from < wait.end && wait.start < *to;
+        (!outages.iter().any(is_down) && !is_explained(timeline, wait.op)).then_some(wait)
+    };
+    let suspect = suspects.into_iter().find_map(wait)?;
+    // A node that is stuck ignores all later requests. The first one shows why.
+    let history = &timeline.run.history;
+    let earlier = (0..suspect.operation).rev().filter(|it| history[*it].node == suspect.op.node);
+    let first = earlier.take_while(|it| history[*it].answer == Answer::Missing).filter_map(wait).last();
+    Some(first.unwrap_or(suspect).cause())
+}
+
+/// True if the end of the run or a protocol mistake explains the operation. The summary reports these separately.
+fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
+    let node = Endpoint::Node(op.node).to_string();
+    let is_symptom = |kind| matches!(kind, MistakeKind::LateReply | MistakeKind::Flood | MistakeKind::Silent);
+    op.is_interrupted()
+        || op.answer == Answer::Malformed
+        || timeline.run.mistakes.iter().any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
+}
+
+/// A node, and the positions between which it was killed or paused.
+type Outage = (u16, usize, usize);
+
+fn outages(timeline: &Timeline<'_>) -> Vec<Outage> {
+    let mut outages: Vec<Outage> = Vec::new();
+    for (at, event) in timeline.run.trace.iter().enumerate() {
+        match (&event.kind, event.from) {
+            (TraceKind::Crashed | TraceKind::Paused, Endpoint::Node(node)) => {
+                outages.push((node, at, usize::MAX))
+            }
+            (TraceKind::Restarted | TraceKind::Resumed, Endpoint::Node(node)) => {
+                for (_, _, to) in outages.iter_mut().filter(|(other, ..)| *other == node) {
+                    *to = at.min(*to);
+                }
+            }
+            _ => {}
+        }
+    }
+    outages
+}

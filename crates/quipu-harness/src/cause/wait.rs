@@ -1,0 +1,128 @@
+//! What a node did while a client waited in vain: it retried without end, fell silent, or sent nothing at all.
+
+mod loops;
+mod silence;
+
+use quipu_sim::Endpoint;
+
+use super::swaps::attempts;
+use super::timeline::{Exchange, Passage, Timeline, quoted};
+use super::{Cause, CauseKind};
+use crate::history::{Answer, Operation};
+use crate::words::counted;
+
+/// Number of the node's first messages that a cause shows, besides the decisive ones.
+const SHOWN_MAX: usize = 8;
+
+/// The time from the arrival of a request until its reply, or until its client gave up.
+#[derive(Debug)]
+pub(super) struct Wait<'t, 'a> {
+    timeline: &'t Timeline<'a>,
+    pub(super) operation: usize,
+    pub(super) op: &'a Operation,
+    pub(super) start: usize,
+    pub(super) end: usize,
+}
+
+impl<'t, 'a> Wait<'t, 'a> {
+    /// The wait for an operation. `None` if its request never arrived.
+    pub(super) fn of(timeline: &'t Timeline<'a>, operation: usize) -> Option<Self> {
+        let (op, asked) = (&timeline.run.history[operation], timeline.operations[operation]);
+        let start = asked.received?;
+        let given_up = || timeline.run.trace.partition_point(|event| event.at <= op.completed);
+        let end = asked.reply.map_or_else(given_up, |(_, replied)| replied).max(start + 1);
+        Some(Self { timeline, operation, op, start, end })
+    }
+
+    /// The most specific explanation, with the messages that the node sent and received.
+    pub(super) fn cause(&self) -> Cause {
+        let is_during =
+            |it: &&Exchange<'a>| it.node == self.op.node && self.contains(self.timeline.asked(it));
+        let asked: Vec<_> = self.timeline.exchanges.iter().filter(is_during).copied().collect();
+        let refused = attempts(self.timeline).swap_remove(self.operation).refused;
+        let mut cause = (self.held_lock(&asked))
+            .or_else(|| self.same_swap(&asked))
+            .or_else(|| self.unread_answer(&asked))
+            .or_else(|| self.endless_reads(&asked, refused.last()))
+            .or_else(|| self.after_refusals(&refused))
+            .or_else(|| self.lost_message(&asked))
+            .or_else(|| self.waits_for_peer())
+            .unwrap_or_else(|| self.facts(&asked));
+
+        let messages = self.timeline.operations[self.operation];
+        let me = Endpoint::Node(self.op.node);
+        let is_with_peer = |it: &Passage| it.is_between_nodes() && (it.from == me || it.to == me);
+        let with_peers =
+            self.timeline.passages.iter().filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
+        cause.told_by.extend(with_peers.take(SHOWN_MAX / 2).map(|(id, _)| *id));
+        cause.told_by.extend(asked.iter().flat_map(Exchange::messages).take(SHOWN_MAX));
+        cause.told_by.extend(messages.reply.map(|(id, _)| id).into_iter().chain(cause.message));
+        cause.told_by.push(messages.request);
+        Cause { operation: Some(self.operation), ..cause }
+    }
+
+    /// States what the node sent, if no known mistake fits.
+    fn facts(&self, asked: &[Exchange<'a>]) -> Cause {
+        let what = match (asked.last(), self.sent().count()) {
+            (_, 0) => "it sent no message to another node or a service meanwhile".to_owned(),
+            (None, sent) => format!("meanwhile it sent {}", counted(sent, "message")),
+            (Some(last), _) => format!(
+                "its last request to {} was {}, and the answer was {}",
+                last.service,
+                quoted(&last.seen.request),
+                self.timeline.label(last.answer)
+            ),
+        };
+        let sentence = format!("n{} {}; {what}", self.op.node, self.ending());
+        let messages = self.timeline.operations[self.operation];
+        Cause {
+            sure: true,
+            message: Some(messages.reply.map_or(messages.request, |(id, _)| id)),
+            told_by: asked.last().into_iter().flat_map(Exchange::messages).collect(),
+            ..Cause::possible(CauseKind::Unserved, "", sentence)
+        }
+    }
+
+    /// A cause whose decisive message is the answer in `decisive`.
+    fn found(kind: CauseKind, lesson: &'static str, sentence: String, decisive: &Exchange<'_>) -> Cause {
+        Cause {
+            sure: true,
+            message: decisive.answer,
+            told_by: decisive.messages().collect(),
+            ..Cause::possible(kind, lesson, sentence)
+        }
+    }
+
+    /// The fate of the request, as a predicate of its node: ``did not answer `add 3` within 5.0 s``.
+    fn ending(&self) -> String {
+        let action = quoted(&self.op.action);
+        let seconds = self.op.completed.since(self.op.invoked).as_secs_f64();
+        match self.op.answer {
+            Answer::Missing => format!("did not answer {action} within {seconds:.1} s"),
+            _ if self.op.is_ok() => format!("answered {action} only after {seconds:.1} s"),
+            _ => format!("answered {action} with an error"),
+        }
+    }
+
+    /// The seconds from a position until the end of the wait.
+    fn seconds_left(&self, at: usize) -> f64 {
+        self.op.completed.since(self.timeline.run.trace[at].at).as_secs_f64()
+    }
+
+    /// The messages that the node sent to other nodes and to services.
+    fn sent(&self) -> impl DoubleEndedIterator<Item = (u64, &'t Passage)> {
+        let sent = self.timeline.sent_by(self.op.node);
+        sent.filter(|(_, it)| self.contains(it.sent) && !it.to.is_client())
+    }
+
+    /// The number of other requests that reached the node meanwhile.
+    fn other_requests(&self) -> usize {
+        let requests = self.timeline.run.history.iter().zip(&self.timeline.operations);
+        let own = requests.filter(|(op, _)| op.node == self.op.node);
+        own.filter(|(_, asked)| asked.received.is_some_and(|at| self.contains(at))).count()
+    }
+
+    const fn contains(&self, at: usize) -> bool {
+        self.start < at && at < self.end
+    }
+}
