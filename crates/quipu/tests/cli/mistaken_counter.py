@@ -65,8 +65,6 @@ class Node:
             if MISTAKE == "init-twice":
                 self.send("c0", {"type": "init_ok", "in_reply_to": body["msg_id"]})
                 time.sleep(0.01)
-            if MISTAKE == "resets":
-                yield {"type": "write", "key": "sum", "value": 0}
         elif body["type"] == "read":
             return {"value": self.value() if GOSSIPS else (yield from read())}
         elif GOSSIPS:

@@ -80,7 +80,7 @@ fn explore_shrinks_a_failure_and_names_the_stale_read() {
     let shortest = &ended.json()["shortest"];
     assert!(shortest["operations"].as_u64().unwrap() < 20, "{ended:?}");
     let cause = shortest["results"]["causes"][0]["sentence"].as_str().unwrap();
-    assert!(cause.contains("an old state of seq-kv"), "{cause}");
+    assert!(cause.contains("Stale read: seq-kv "), "{cause}");
 }
 
 #[test]
