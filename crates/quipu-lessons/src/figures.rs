@@ -68,9 +68,10 @@ pub(crate) fn percent(share: f64) -> String {
 }
 
 /// Figures in rows and columns.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Table {
     /// The columns' names.
+    #[serde(rename = "columns")]
     pub head: Vec<String>,
     /// The rows, each as long as the head.
     pub rows: Vec<Vec<String>>,

@@ -23,6 +23,7 @@
 //!   another node.
 //! - `lab/culprit.rs`, `lab/probe.rs`: [`mark_culprit`] finds the step at which a run goes wrong.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
+//! - `grade.rs`, `grade/`: the judge of a task, in the browser and in the terminal.
 //! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
 //! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip. `skeleton.rs`: the start of an exercise.
 //!
@@ -31,6 +32,7 @@
 
 mod contest;
 mod figures;
+pub mod grade;
 mod lab;
 mod lesson;
 mod lessons;

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, KvError, KvRequest, Node, NodeId, QuestionId, Reply, ReplyTo, Request, Rng, Service, Time,
+    Effect, Event, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId, Reply, ReplyTo, Request, Rng,
+    Service, Time,
 };
 
 use crate::endpoint::Endpoint;
@@ -144,6 +145,11 @@ impl Sim {
     /// otherwise the client gets no reply. A missing or dead node does not answer either.
     pub fn request(&mut self, client: u32, node: u16, msg_id: i64, request: Request) {
         self.send(Endpoint::Client(client), Endpoint::Node(node), Message::Request { msg_id, request });
+    }
+
+    /// Sends a message in the name of the node `from`, which does not learn of it.
+    pub fn send_as(&mut self, from: u16, to: u16, message: PeerMessage) {
+        self.send(Endpoint::Node(from), Endpoint::Node(to), Message::Peer(message));
     }
 
     /// Lets time pass until a reply reaches a client and returns it, or until `until` and returns none.

@@ -1,20 +1,15 @@
-//! A scripted cluster, with every message and every state of the stores.
+//! The scripted cluster of a figure, with every message and every state of the stores.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use quipu_harness::history::SeqKv;
-use quipu_harness::world::seq_kv_model;
-use quipu_maelstrom::{decode_request, encode_reply, encode_request};
-use quipu_node::{KvRequest, Reply, Service, Time, Value};
-use quipu_sim::{
-    ClientReply, Endpoint, Fault, Latency, NetworkConfig, Observation, Partition, Sim, SimConfig, TraceEvent,
-    TraceKind,
-};
+use quipu_lessons::grade::scene::{self, Link, Recording};
+use quipu_lessons::grade::{Cluster, Subject};
+use quipu_maelstrom::decode_request;
+use quipu_node::{KvRequest, Service};
+use quipu_sim::{Endpoint, TraceKind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
-
-use crate::subject::Subject;
 
 /// A cluster and its script. Times are milliseconds since the start.
 #[derive(Clone, Debug, Deserialize)]
@@ -104,7 +99,7 @@ pub struct Message {
     pub sent: f64,
     /// The time of arrival. None if it was lost or has not arrived yet.
     pub arrived: Option<f64>,
-    /// The content. Of a message without JSON, its type and a description.
+    /// The content. Of a message between built-in nodes, or of a store's error, its type and a description.
     pub body: Json,
     /// `peer`, `request`, `reply` or `service`.
     pub kind: &'static str,
@@ -137,105 +132,49 @@ pub struct Answered {
 /// # Errors
 /// Names the action that is impossible.
 pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
-    let latency = Latency { mean: millis(setup.latency)?, ..Latency::default() };
-    let config = SimConfig {
-        nodes: setup.node_count,
-        network: NetworkConfig { latency, ..NetworkConfig::default() },
-        seq_kv: seq_kv_model(setup.seq_kv),
-        trace: true,
-        ..SimConfig::default()
-    };
-    let make = subject.make.clone();
-    let mut play = Play {
-        sim: Sim::new(config, setup.seed, Box::new(move || make())),
-        nodes: setup.node_count,
-        cuts: Vec::new(),
-        replies: Vec::new(),
-    };
-    let mut actions: Vec<(u32, &Timed)> = (0..).zip(&setup.actions).collect();
-    actions.sort_by(|(_, one), (_, other)| one.at.total_cmp(&other.at));
-    for (index, Timed { at, action }) in actions.into_iter().filter(|(_, timed)| timed.at <= setup.until) {
-        play.run_until(Time::ZERO + millis(*at)?);
-        play.act(index, action)?;
+    let times = setup.actions.iter().map(|timed| timed.at).chain([setup.latency, setup.until]);
+    if let Some(time) = times.into_iter().find(|time| *time < 0.0) {
+        return Err(format!("{time} ms: a time cannot be negative"));
     }
-    play.run_until(Time::ZERO + millis(setup.until)?);
-    Ok(play.trace(&setup.actions))
-}
+    let script =
+        (0..).zip(&setup.actions).map(|(index, timed)| Ok((timed.at, setup.resolve(index, &timed.action)?)));
+    let script: Vec<_> = script.collect::<Result<_, String>>()?;
 
-fn millis(span: f64) -> Result<Duration, String> {
-    Duration::try_from_secs_f64(span / 1000.0).map_err(|error| format!("{span} ms: {error}"))
-}
-
-fn as_millis(at: Time) -> f64 {
-    1000.0 * at.as_secs_f64()
-}
-
-/// A link that can be cut.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Link {
-    /// Between two nodes, the lower one first.
-    Nodes(u16, u16),
-    /// Between a node and all stores.
-    Stores(u16),
-}
-
-/// A cluster while its script runs.
-struct Play {
-    sim: Sim,
-    nodes: u16,
-    cuts: Vec<Link>,
-    replies: Vec<(Time, ClientReply)>,
-}
-
-impl Play {
-    fn run_until(&mut self, until: Time) {
-        while let Some(reply) = self.sim.run_until(until) {
-            self.replies.push((self.sim.now(), reply));
+    let cluster =
+        Cluster { seq_kv: setup.seq_kv, ..scene::cluster(setup.node_count, setup.latency, setup.seed) };
+    let played = scene::play(subject, cluster, |player| {
+        for (at, action) in script {
+            player.schedule(at, action);
         }
-    }
+        player.run_until(setup.until);
+    });
+    let ((), recording) = played.map_err(|error| error.to_string())?;
+    Ok(Trace { messages: messages(&recording), states: states(&recording), replies: replies(&recording) })
+}
 
-    fn act(&mut self, index: u32, action: &Action) -> Result<(), String> {
-        match action {
+impl Setup {
+    /// Replaces the names in an action by numbers. The client of a request has the number of its action.
+    fn resolve(&self, index: u32, action: &Action) -> Result<scene::Action, String> {
+        Ok(match action {
             Action::Request { request, node } => {
-                let node = self.node(node)?;
-                let request =
-                    decode_request(&request.to_string()).request.map_err(|error| error.to_string())?;
-                // Each request has a client of its own, whose number is that of the action.
-                self.sim.request(index, node, 1, request);
+                decode_request(&request.to_string()).request.map_err(|error| error.to_string())?;
+                scene::Action::Request { client: index, node: self.node(node)?, body: request.clone() }
             }
-            Action::Cut { cut: [one, other] } => {
-                let link = self.link(one, other)?;
-                self.cuts.push(link);
-                self.block(link);
-            }
-            Action::Heal { heal: [one, other] } => {
-                let link = self.link(one, other)?;
-                self.cuts.retain(|cut| *cut != link);
-                // The simulator heals all links at once.
-                self.sim.inject(&Fault::Heal);
-                self.sim.inject(&Fault::StoreHeal);
-                self.cuts.clone().into_iter().for_each(|cut| self.block(cut));
-            }
-            Action::Kill { kill } => {
-                let node = self.node(kill)?;
-                self.sim.inject(&Fault::Kill(vec![node]));
-            }
-            Action::Restart { restart } => {
-                let node = self.node(restart)?;
-                self.sim.inject(&Fault::Restart(vec![node]));
-            }
-        }
-        Ok(())
+            Action::Cut { cut } => scene::Action::Cut(self.link(cut)?),
+            Action::Heal { heal } => scene::Action::Heal(self.link(heal)?),
+            Action::Kill { kill } => scene::Action::Kill(self.node(kill)?),
+            Action::Restart { restart } => scene::Action::Restart(self.node(restart)?),
+        })
     }
 
     fn node(&self, name: &str) -> Result<u16, String> {
         match name.parse() {
-            Ok(Endpoint::Node(node)) if node < self.nodes => Ok(node),
+            Ok(Endpoint::Node(node)) if node < self.node_count => Ok(node),
             _ => Err(format!("there is no node `{name}`")),
         }
     }
 
-    fn link(&self, one: &str, other: &str) -> Result<Link, String> {
+    fn link(&self, [one, other]: &[String; 2]) -> Result<Link, String> {
         let is_store = |name: &str| Service::from_name(name).is_some();
         Ok(match (is_store(one), is_store(other)) {
             (false, true) => Link::Stores(self.node(one)?),
@@ -246,120 +185,27 @@ impl Play {
             }
         })
     }
-
-    fn block(&mut self, link: Link) {
-        match link {
-            Link::Nodes(one, other) => {
-                for (receiver, sender) in [(one, other), (other, one)] {
-                    self.sim.inject(&Fault::Partition(Partition::one_way(receiver, sender)));
-                }
-            }
-            Link::Stores(node) => self.sim.inject(&Fault::StorePartition(vec![node])),
-        }
-    }
-
-    fn trace(mut self, actions: &[Timed]) -> Trace {
-        let replies = self.replies.iter().map(|(at, reply)| Answered {
-            request: reply.client,
-            at: as_millis(*at),
-            body: reply_body(&reply.reply),
-        });
-        let mut record =
-            Record { trace: Trace { replies: replies.collect(), ..Trace::default() }, ..Record::default() };
-        for event in self.sim.take_trace() {
-            record.note(&event, actions);
-        }
-        record.trace
-    }
 }
 
-/// The conversion of the simulator's trace.
-#[derive(Default)]
-struct Record {
-    trace: Trace,
-    /// The place of each message, by its number.
-    places: BTreeMap<u64, usize>,
-    stores: BTreeMap<Endpoint, BTreeMap<String, Json>>,
-    /// The last observation of a service, which belongs to the answer that follows.
-    observed: Option<Observation>,
-}
-
-impl Record {
-    fn note(&mut self, event: &TraceEvent, actions: &[Timed]) {
-        match &event.kind {
-            TraceKind::Sent => self.sent(event, actions),
-            TraceKind::Received => {
-                if let Some(place) = self.places.get(&event.id) {
-                    self.trace.messages[*place].arrived = Some(as_millis(event.at));
-                }
-            }
-            TraceKind::Observed(observation) => {
-                if let Some(place) = self.places.get(&event.id) {
-                    self.trace.messages[*place].body =
-                        body_of(&encode_request(&quipu_node::Request::Kv(observation.request.clone()), 0));
-                }
-                self.store(event, observation);
-                self.observed = Some((**observation).clone());
-            }
-            TraceKind::Crashed => self.state(event.from, event.at, Json::Null),
-            _ => {}
-        }
-    }
-
-    fn sent(&mut self, event: &TraceEvent, actions: &[Timed]) {
-        let kind = match (event.from, event.to) {
-            (Endpoint::Node(_), Endpoint::Node(_)) => "peer",
-            (Endpoint::Client(_), _) => "request",
-            (_, Endpoint::Client(_)) => "reply",
-            _ => "service",
+fn messages(recording: &Recording) -> Vec<Message> {
+    let sendings = recording.trace.iter().filter(|event| event.kind == TraceKind::Sent);
+    let convert = |(message, event): (&scene::Message, &quipu_sim::TraceEvent)| {
+        let (kind, is_described) = match (message.from, message.to) {
+            (Endpoint::Node(_), Endpoint::Node(_)) => ("peer", !message.is_verbatim),
+            (Endpoint::Client(_), _) => ("request", false),
+            (_, Endpoint::Client(_)) => ("reply", false),
+            _ => ("service", message.body["type"] == "error"),
         };
-        let known = match (event.from, event.to) {
-            (Endpoint::Client(client), _) => {
-                actions.get(client as usize).and_then(|timed| match &timed.action {
-                    Action::Request { request, .. } => Some(request.clone()),
-                    _ => None,
-                })
-            }
-            (_, Endpoint::Client(client)) => self
-                .trace
-                .replies
-                .iter()
-                .find(|reply| reply.request == client)
-                .map(|reply| reply.body.clone()),
-            (Endpoint::Service(_), _) => {
-                self.observed.take().and_then(|seen| answer_body(&event.label, seen))
-            }
-            _ => serde_json::from_str(&event.label).ok(),
-        };
-        self.places.insert(event.id, self.trace.messages.len());
-        self.trace.messages.push(Message {
-            from: event.from.to_string(),
-            to: event.to.to_string(),
-            sent: as_millis(event.at),
-            arrived: None,
-            body: known.unwrap_or_else(|| described(&event.label)),
+        Message {
+            from: message.from.to_string(),
+            to: message.to.to_string(),
+            sent: message.sent,
+            arrived: message.arrived,
+            body: if is_described { described(&event.label) } else { message.body.clone() },
             kind,
-        });
-    }
-
-    /// Records the state of a store after a change.
-    fn store(&mut self, event: &TraceEvent, seen: &Observation) {
-        let (KvRequest::Write { key, value } | KvRequest::CompareAndSwap { key, to: value, .. }) =
-            &seen.request
-        else {
-            return;
-        };
-        if seen.changed {
-            let store = self.stores.entry(event.from).or_default();
-            store.insert(key.to_string(), json!(value));
-            let state = json!(store);
-            self.state(event.from, event.at, state);
         }
-    }
-
-    fn state(&mut self, node: Endpoint, at: Time, state: Json) {
-        self.trace.states.push(State { node: node.to_string(), at: as_millis(at), state });
-    }
+    };
+    recording.messages.iter().zip(sendings).map(convert).collect()
 }
 
 /// A description of a message as a body with its type.
@@ -368,30 +214,35 @@ fn described(label: &str) -> Json {
     json!({ "type": kind, "text": label })
 }
 
-/// The body of a service's answer to the request that was observed. None for an error.
-fn answer_body(label: &str, seen: Observation) -> Option<Json> {
-    let kind = label.split(' ').next().filter(|kind| kind.ends_with("_ok"))?;
-    Some(match seen.held {
-        Some(held) if kind == "read_ok" => json!({ "type": kind, "value": held }),
-        _ => json!({ "type": kind }),
-    })
+/// The state of a store after each change, and the crashes of nodes.
+fn states(recording: &Recording) -> Vec<State> {
+    let mut stores: BTreeMap<Endpoint, BTreeMap<String, Json>> = BTreeMap::new();
+    let states = recording.trace.iter().filter_map(|event| {
+        let state = match &event.kind {
+            TraceKind::Crashed => Json::Null,
+            TraceKind::Observed(seen) if seen.changed => {
+                let (KvRequest::Write { key, value } | KvRequest::CompareAndSwap { key, to: value, .. }) =
+                    &seen.request
+                else {
+                    return None;
+                };
+                let store = stores.entry(event.from).or_default();
+                store.insert(key.to_string(), json!(value));
+                json!(store)
+            }
+            _ => return None,
+        };
+        Some(State { node: event.from.to_string(), at: 1000.0 * event.at.as_secs_f64(), state })
+    });
+    states.collect()
 }
 
-fn reply_body(reply: &Reply) -> Json {
-    let mut text = Vec::new();
-    let written = encode_reply(reply, 0, &mut text).ok();
-    let body = written.and_then(|()| serde_json::from_slice(&text).ok());
-    without_number(body.unwrap_or_else(|| described(&reply.to_string())))
-}
-
-fn body_of(body: &quipu_maelstrom::Body) -> Json {
-    without_number(json!(Value::Map(std::sync::Arc::new(body.clone()))))
-}
-
-/// A body without the number of its message.
-fn without_number(mut body: Json) -> Json {
-    if let Json::Object(fields) = &mut body {
-        fields.retain(|name, _| !matches!(name.as_str(), "msg_id" | "in_reply_to"));
-    }
-    body
+fn replies(recording: &Recording) -> Vec<Answered> {
+    let replies = recording.messages.iter().filter_map(|message| {
+        let Endpoint::Client(request) = message.to else { return None };
+        Some(Answered { request, at: message.arrived?, body: message.body.clone() })
+    });
+    let mut replies: Vec<_> = replies.collect();
+    replies.sort_by(|one, other| one.at.total_cmp(&other.at));
+    replies
 }

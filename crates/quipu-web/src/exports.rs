@@ -1,62 +1,88 @@
 //! The functions that JavaScript calls. Arguments and results are JSON.
 
-use quipu_harness::history::Workload;
+use std::ops::ControlFlow;
+
+use quipu_harness::history::Options;
+use quipu_lessons::grade::{self, Rules, Subject, parse_options};
 use serde::Serialize;
 use serde_json::Value as Json;
 use wasm_bindgen::prelude::*;
 
-use crate::subject::Subject;
-use crate::{cluster, learner, lesson, options, run};
+use crate::{cluster, learner, lesson, subject};
 
-fn answer<T: Serialize>(result: Result<T, String>) -> Result<String, JsError> {
-    let text = result.and_then(|result| serde_json::to_string(&result).map_err(|error| error.to_string()));
-    text.map_err(|error| JsError::new(&error))
+fn answer(result: &impl Serialize) -> Result<String, JsError> {
+    Ok(serde_json::to_string(result)?)
 }
 
-/// The built-in node of that name, or the learner's if there is none.
-fn subject(built_in: Option<String>, workload: Option<Workload>) -> Result<Subject, String> {
-    built_in.map_or_else(|| Ok(learner::subject(workload)), |name| Subject::built_in(&name))
+fn error(text: String) -> JsError {
+    JsError::new(&text)
+}
+
+/// The built-in node of that name, or the learner's if there is none, and the options of its test.
+fn prepare(built_in: Option<String>, given: &str) -> Result<(Subject, Options), JsError> {
+    let options = parse_options(given)?;
+    let subject = built_in
+        .map_or_else(|| Ok(learner::subject(Some(options.workload))), |name| subject::built_in(&name));
+    Ok((subject.map_err(error)?, options))
+}
+
+/// Describes the load, the faults and the deadline of a test, as plain text.
+#[wasm_bindgen]
+pub fn conditions(given: &str) -> Result<String, JsError> {
+    Ok(grade::conditions(&parse_options(given)?))
 }
 
 /// Runs one seed. `labels` has the `command` and the `files` that the page names.
 #[wasm_bindgen]
 pub fn test(built_in: Option<String>, given: &str, labels: &str) -> Result<String, JsError> {
-    answer(options::parse(given).and_then(|options| {
-        let labels: Json = serde_json::from_str(labels).unwrap_or_default();
-        let command = labels["command"].as_str().unwrap_or_default();
-        let files: Vec<String> = serde_json::from_value(labels["files"].clone()).unwrap_or_default();
-        run::test(&subject(built_in, Some(options.workload))?, &options, command, &files)
-    }))
+    let (subject, options) = prepare(built_in, given)?;
+    let labels: Json = serde_json::from_str(labels).unwrap_or_default();
+    let command = labels["command"].as_str().unwrap_or_default();
+    let files: Vec<String> = serde_json::from_value(labels["files"].clone()).unwrap_or_default();
+    answer(&grade::test(&subject, &options, command, &files)?)
 }
 
-/// Runs the seeds from that of the options on.
+/// Runs the seeds from that of the options on. With `may_be_slow`, it tells slow runs from wrong ones.
 #[wasm_bindgen]
-pub fn explore(built_in: Option<String>, given: &str, seeds: u32) -> Result<String, JsError> {
-    answer(
-        options::parse(given).and_then(|options| {
-            run::many(&subject(built_in, Some(options.workload))?, &options, seeds.into())
-        }),
-    )
+pub fn explore(
+    built_in: Option<String>,
+    given: &str,
+    seeds: u32,
+    may_be_slow: bool,
+) -> Result<String, JsError> {
+    let (subject, options) = prepare(built_in, given)?;
+    answer(&grade::many(&subject, &options, seeds.into(), may_be_slow)?)
 }
 
 /// Shrinks the failing run of the options' seed.
 #[wasm_bindgen]
 pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> {
-    answer(
-        options::parse(given)
-            .and_then(|options| run::shortest(&subject(built_in, Some(options.workload))?, &options)),
-    )
+    let (subject, options) = prepare(built_in, given)?;
+    answer(&grade::shortest(&subject, &options, &mut |_| ControlFlow::Continue(()))?)
 }
 
-/// Runs a script on a cluster.
+/// Checks the requirements of a task on the learner's node.
+#[wasm_bindgen]
+pub fn assess(task: &str) -> Result<String, JsError> {
+    answer(&grade::assess(&learner::subject(None), &Rules::parse(task)?))
+}
+
+/// Checks only the laws and trials of a task.
+#[wasm_bindgen]
+pub fn examine(task: &str) -> Result<String, JsError> {
+    answer(&grade::examine(&learner::subject(None), &Rules::parse(task)?))
+}
+
+/// Runs a script on a cluster. An error of the learner's node does not discard what happened before it.
 #[wasm_bindgen]
 pub fn cluster(built_in: Option<String>, setup: &str) -> Result<String, JsError> {
-    let setup = serde_json::from_str(setup).map_err(|error| error.to_string());
-    answer(setup.and_then(|setup| cluster::play(&subject(built_in, None)?, &setup)))
+    let learner = || Ok(Subject::simulated(learner::LABEL, learner::make(None)));
+    let subject = built_in.map_or_else(learner, |name| subject::built_in(&name)).map_err(error)?;
+    answer(&cluster::play(&subject, &serde_json::from_str(setup)?).map_err(error)?)
 }
 
 /// Measures a lesson of `quipu learn`.
 #[wasm_bindgen]
 pub fn lesson(name: &str, seeds: Option<u32>) -> Result<String, JsError> {
-    answer(lesson::measure(name, seeds.map(u64::from)))
+    answer(&lesson::measure(name, seeds.map(u64::from)).map_err(error)?)
 }

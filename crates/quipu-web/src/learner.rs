@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_harness::history::Workload;
+use quipu_harness::world::MakeNode;
+use quipu_lessons::grade::Subject;
 use quipu_maelstrom::{
     Body, ReplyShape, check_reply, decode_kv_request, encode_request, name_of, parse_body, to_json,
 };
@@ -22,7 +24,6 @@ use quipu_node::{
 use wasm_bindgen::prelude::*;
 
 use crate::shape::shape_of;
-use crate::subject::Subject;
 
 /// The object `quipuNodes`, which the worker provides before the first run. Times are in milliseconds.
 #[wasm_bindgen]
@@ -60,9 +61,9 @@ extern "C" {
     /// Forgets a node.
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = remove)]
     fn remove_node(node: u32);
-    /// True once a node had an error.
-    #[wasm_bindgen(js_namespace = quipuNodes, js_name = hasFailed)]
-    fn has_failed() -> bool;
+    /// Describes the first error of a node, once there is one.
+    #[wasm_bindgen(js_namespace = quipuNodes, js_name = firstError)]
+    fn first_error() -> Option<String>;
 }
 
 /// The longest wait for a service's answer.
@@ -71,10 +72,17 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// JavaScript's numbers are exact below this limit.
 const SAFE: i128 = 1 << 53;
 
+/// The name of the learner's node in reports.
+pub(crate) const LABEL: &str = "your node";
+
 /// The learner's node in a test of `workload`. Without one, replies may have any form.
 pub(crate) fn subject(workload: Option<Workload>) -> Subject {
-    let make = move || -> Box<dyn Node> { Box::new(Learner { number: create(), workload, requests: 0 }) };
-    Subject { label: "your node".into(), make: Arc::new(make), has_failed }
+    Subject::interpreted(LABEL, make(workload), first_error)
+}
+
+/// The constructor of the learner's node.
+pub(crate) fn make(workload: Option<Workload>) -> MakeNode {
+    Arc::new(move || Box::new(Learner { number: create(), workload, requests: 0 }))
 }
 
 /// A learner's node. Its memory is in JavaScript.

@@ -2,26 +2,29 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::ops::ControlFlow;
+
+use quipu_lessons::grade::{self, parse_options};
 use quipu_web::cluster::{self, Message, Setup};
-use quipu_web::subject::Subject;
-use quipu_web::{lesson, options, run};
+use quipu_web::lesson;
+use quipu_web::subject::built_in;
 use serde_json::{Value as Json, json};
 
 fn play(node: &str, latency: u64, actions: &Json) -> Result<cluster::Trace, String> {
     let setup = json!({ "nodeCount": 3, "seed": 1, "latency": latency, "until": 2000, "actions": actions });
     let setup: Setup = serde_json::from_value(setup).unwrap();
-    cluster::play(&Subject::built_in(node)?, &setup)
+    cluster::play(&built_in(node)?, &setup)
 }
 
 #[test]
 fn a_failed_run_marks_the_message_that_decided_it() {
-    let options = options::parse(r#"{"rate": 20, "timeLimit": 3}"#).unwrap();
-    let lossy = Subject::built_in("lossy").unwrap();
-    let failed = run::many(&lossy, &options, 20).unwrap();
+    let options = parse_options(r#"{"rate": 20, "timeLimit": 3}"#).unwrap();
+    let lossy = built_in("lossy").unwrap();
+    let failed = grade::many(&lossy, &options, 20, false).unwrap();
     assert!(failed.done == 20 && failed.failed > 0, "{failed:?}");
     let options =
-        options::parse(&json!({ "rate": 20, "timeLimit": 3, "seed": failed.first_failure }).to_string());
-    let report = run::test(&lossy, &options.unwrap(), "", &[]).unwrap();
+        parse_options(&json!({ "rate": 20, "timeLimit": 3, "seed": failed.first_failure }).to_string());
+    let report = grade::test(&lossy, &options.unwrap(), "", &[]).unwrap();
     assert!(!report.valid);
     assert_eq!(report.story.iter().filter(|line| line.guilty).count(), 1, "{:?}", report.story);
     assert!(report.story.last().unwrap().text.starts_with("Cause: "));
@@ -29,10 +32,10 @@ fn a_failed_run_marks_the_message_that_decided_it() {
 
 #[test]
 fn a_valid_run_has_no_shortest_failure() {
-    let options = options::parse(r#"{"rate": 20, "timeLimit": 2}"#).unwrap();
-    let chain = Subject::built_in("chain").unwrap();
-    assert!(run::test(&chain, &options, "", &[]).unwrap().valid);
-    assert!(run::shortest(&chain, &options).unwrap().is_none());
+    let options = parse_options(r#"{"rate": 20, "timeLimit": 2}"#).unwrap();
+    let chain = built_in("chain").unwrap();
+    assert!(grade::test(&chain, &options, "", &[]).unwrap().valid);
+    assert!(grade::shortest(&chain, &options, &mut |_| ControlFlow::Continue(())).unwrap().is_none());
 }
 
 #[test]
@@ -97,11 +100,26 @@ fn a_lesson_is_html_with_its_pictures() {
 
 #[test]
 fn the_shortest_failure_of_a_lossy_counter_ends_with_its_cause() {
-    let lossy = Subject::built_in("lossy").unwrap();
+    let lossy = built_in("lossy").unwrap();
     for seed in 0..5 {
         let options = json!({ "rate": 50, "timeLimit": 2, "latency": 5, "seed": seed }).to_string();
-        let shortest = run::shortest(&lossy, &options::parse(&options).unwrap()).unwrap().unwrap();
+        let shortest =
+            grade::shortest(&lossy, &parse_options(&options).unwrap(), &mut |_| ControlFlow::Continue(()))
+                .unwrap()
+                .unwrap();
         let last = &shortest.story.last().unwrap().text;
         assert!(last.starts_with("Cause: "), "seed {seed}: {:?}", shortest.story);
+    }
+}
+
+#[test]
+fn a_request_does_not_wait_for_a_message_that_is_on_its_way() {
+    let add =
+        |at: u64, node: &str| json!({ "at": at, "node": node, "request": { "type": "add", "delta": 1 } });
+    let actions: Vec<_> =
+        (1..30).map(|turn| add(50 * turn, if turn % 2 == 0 { "n0" } else { "n1" })).collect();
+    let trace = play("gossip", 200, &json!(actions)).unwrap();
+    for request in trace.messages.iter().filter(|message| message.kind == "request") {
+        assert!(request.arrived.unwrap() - request.sent < 2.0, "{request:?}");
     }
 }

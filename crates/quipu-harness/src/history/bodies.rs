@@ -36,7 +36,8 @@ impl Bodies {
         self.by_message.get(&message).map(|kept| &*kept.body)
     }
 
-    fn evidence(&self, message: u64) -> Option<&str> {
+    /// The body of a message between nodes, if it was kept and its sender wrote it as JSON.
+    pub fn evidence(&self, message: u64) -> Option<&str> {
         self.by_message.get(&message).filter(|kept| kept.is_evidence).map(|kept| &*kept.body)
     }
 

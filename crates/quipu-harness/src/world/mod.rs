@@ -39,6 +39,10 @@ pub trait World {
     /// Injects a fault now.
     fn inject(&mut self, fault: &Fault);
 
+    /// Sends a JSON body in the name of the node `from`, which does not learn of it. A script uses this to repeat or
+    /// delay a message. It has no effect on servers, which do not exchange JSON.
+    fn send_as(&mut self, _from: u16, _to: u16, _body: &str) {}
+
     /// True if an operation never happens after a definite error, in every workload. Maelstrom does not trust such errors
     /// from counters.
     fn is_believed(&self) -> bool {

@@ -91,6 +91,10 @@ impl World for VirtualWorld {
         self.sim.inject(fault);
     }
 
+    fn send_as(&mut self, from: u16, to: u16, body: &str) {
+        self.sim.send_as(from, to, PeerMessage::Custom { content: Value::text(body) });
+    }
+
     fn network_stats(&self) -> NetworkStats {
         self.sim.network_stats()
     }

@@ -151,7 +151,11 @@ impl ProcessWorld {
 
     /// Sends a message from the harness itself.
     pub(super) fn send(&mut self, now: Time, from: Endpoint, to: Endpoint, body: Body) {
-        self.post(now, from, to, Letter { src: from, body: body_text(body).into() });
+        self.send_text(now, from, to, &body_text(body));
+    }
+
+    pub(super) fn send_text(&mut self, now: Time, from: Endpoint, to: Endpoint, body: &str) {
+        self.post(now, from, to, Letter { src: from, body: body.into() });
     }
 
     fn post(&mut self, now: Time, from: Endpoint, to: Endpoint, letter: Letter) {

@@ -366,6 +366,10 @@ impl World for ProcessWorld {
         }
     }
 
+    fn send_as(&mut self, from: u16, to: u16, body: &str) {
+        self.send_text(self.now(), Endpoint::Node(from), Endpoint::Node(to), body);
+    }
+
     fn has_unheard_node(&self) -> bool {
         self.mistakes.list().iter().any(|mistake| mistake.kind.deafens())
     }

@@ -1,0 +1,183 @@
+//! The judge of the course's tasks, in the browser and in the terminal.
+//!
+//! A node solves a task if it passes test runs with random requests and faults, and then meets the task's requirements
+//! in scripted scenes. Both see only messages, so the [`Subject`] may be a node in the simulator or a program in any
+//! language. [`grade`] does everything in order. The page calls its parts, [`many`], [`shortest`] and [`assess`], in
+//! several workers.
+//!
+//! | file | content |
+//! |---|---|
+//! | `rules` | the rules in `task.json`, and their description |
+//! | `subject` | the node under test, and its world |
+//! | `runs`, `story` | test runs, the shortest failure, and its sentences |
+//! | `deadline` | tells a slow node from a wrong one |
+//! | [`scene`] | plays a script, and records all messages |
+//! | `stage`, `updates` | the building blocks of experiments |
+//! | `requirements`, `redelivery` | the experiments for `requires` |
+//! | `merges`, `trials` | the laws of merge functions; measurements with goals |
+//! | `techniques` | the experiments for praise |
+//! | `verdict` | the result, and its text |
+
+mod deadline;
+mod merges;
+mod redelivery;
+mod requirements;
+mod rules;
+mod runs;
+pub mod scene;
+mod stage;
+mod story;
+mod subject;
+mod techniques;
+mod trials;
+mod updates;
+mod verdict;
+
+use std::ops::ControlFlow;
+
+use quipu_harness::history::Options;
+use serde::Serialize;
+
+use crate::figures::Table;
+pub use deadline::Lateness;
+pub use rules::{Rules, RulesError, conditions, parse_options};
+pub use runs::{Explained, Explored, Failure, many, shortest, test};
+use stage::Stage;
+pub use story::{Arrow, Line};
+pub use subject::{Broken, Cluster, Subject};
+pub use verdict::{Grade, Verdict};
+
+/// The number of test runs for a program. Scenes catch the taught mistakes that so few runs could miss.
+pub const PROGRAM_RUNS: u64 = 20;
+
+/// The progress of [`grade`].
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The current activity, in words.
+    pub stage: &'static str,
+    /// The runs of this activity so far.
+    pub done: u64,
+    /// Their planned number; 0 if it is unknown.
+    pub total: u64,
+}
+
+/// The result of a task's scripted scenes.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Assessment {
+    /// The reasons why the node does not solve the task. Code is in backticks.
+    pub unmet: Vec<String>,
+    /// The techniques that it was observed to use, if it solves the task.
+    pub techniques: Vec<&'static str>,
+    /// The measurements, if the task has trials.
+    pub table: Option<Table>,
+    /// The number of scenes.
+    pub scenes: u64,
+}
+
+/// Grades a node with the first `runs` seeds. `watch` is called between runs, and can end the grading.
+pub fn grade(
+    subject: &Subject,
+    rules: &Rules,
+    runs: u64,
+    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+) -> Grade {
+    let mut grade =
+        Grade { runs: 0, scenes: 0, verdict: Verdict::Interrupted, unmet: Vec::new(), table: None };
+    grade.verdict =
+        decide(subject, rules, runs, watch, &mut grade).unwrap_or_else(|error| Verdict::Broken(error.0));
+    grade
+}
+
+/// Returns the verdict, and records everything else in `grade`.
+fn decide(
+    subject: &Subject,
+    rules: &Rules,
+    runs: u64,
+    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    grade: &mut Grade,
+) -> Result<Verdict, Broken> {
+    let mut late = None;
+    for done in 0..runs {
+        if watch(Progress { stage: "test runs", done, total: runs }).is_break() {
+            return Ok(Verdict::Interrupted);
+        }
+        grade.runs += 1;
+        let options = Options { seed: rules.options.seed.wrapping_add(done), ..rules.options.clone() };
+        if runs::seed_passes(subject, &options)? {
+            continue;
+        }
+        if runs::seed_passes(subject, &deadline::patient(&options))? {
+            late.get_or_insert(options);
+            continue;
+        }
+
+        let failure = shortest(subject, &options, &mut |effort| {
+            watch(Progress { stage: "shrinking the failure", done: effort.runs, total: 0 })
+        })?;
+        let examined = examine(subject, rules);
+        (grade.scenes, grade.unmet, grade.table) = (examined.scenes, examined.unmet, examined.table);
+        return Ok(Verdict::Wrong(Box::new(failure.ok_or_else(unrepeatable)?)));
+    }
+
+    if watch(Progress { stage: "requirements", done: 0, total: 0 }).is_break() {
+        return Ok(Verdict::Interrupted);
+    }
+    let Assessment { unmet, techniques, table, scenes } = assess(subject, rules);
+    (grade.scenes, grade.table) = (scenes, table);
+    let Some(options) = late else {
+        return Ok(if unmet.is_empty() { Verdict::Solved { techniques } } else { Verdict::Unmet(unmet) });
+    };
+
+    let late = Lateness::of(subject, &options, quipu_harness::run::world_seed(options.seed))?;
+    let late = late.ok_or_else(unrepeatable)?;
+    // A node that misses a requirement is not called correct.
+    Ok(if unmet.is_empty() {
+        Verdict::TooSlow(late)
+    } else {
+        Verdict::Unmet([unmet, vec![late.reason()]].concat())
+    })
+}
+
+fn unrepeatable() -> Broken {
+    Broken(
+        "Two runs with the same seed had different results. The node must depend only on its messages, its timers and \
+         the random numbers of its runtime."
+            .into(),
+    )
+}
+
+/// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.
+pub fn assess(subject: &Subject, rules: &Rules) -> Assessment {
+    on_stage(subject, rules, |stage| {
+        let mut assessment = laws_and_trials(stage, rules)?;
+        assessment.unmet.extend(requirements::unmet(stage, rules)?);
+        if assessment.unmet.is_empty() {
+            assessment.techniques = techniques::of(stage);
+        }
+        Ok(assessment)
+    })
+}
+
+/// Checks only the laws and trials of a task. They help a learner also while the test runs fail.
+pub fn examine(subject: &Subject, rules: &Rules) -> Assessment {
+    on_stage(subject, rules, |stage| laws_and_trials(stage, rules))
+}
+
+fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
+    let broken = merges::unmet(stage, &rules.merges)?;
+    let (missed, table) = trials::run(stage, &rules.trials)?;
+    Ok(Assessment { unmet: [broken, missed].concat(), table, ..Assessment::default() })
+}
+
+fn on_stage(
+    subject: &Subject,
+    rules: &Rules,
+    check: impl FnOnce(&Stage<'_>) -> Result<Assessment, Broken>,
+) -> Assessment {
+    let stage = Stage::new(subject, &rules.options);
+    let assessment = check(&stage).unwrap_or_else(|error| Assessment {
+        unmet: vec![format!("The code fails in a run that checks the task's requirements: {error}")],
+        ..Assessment::default()
+    });
+    Assessment { scenes: stage.scenes(), ..assessment }
+}

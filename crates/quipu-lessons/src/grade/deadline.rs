@@ -1,0 +1,83 @@
+//! Tells a slow node from a wrong one, by repeating a failed run with a longer quiet time.
+
+use quipu_harness::check::{Cause, CauseKind, Validity};
+use quipu_harness::history::{Options, Plan};
+use serde::Serialize;
+
+use super::subject::{Broken, Subject};
+
+/// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of the tick
+/// of Maelstrom's tutorial.
+const PATIENCE: f64 = 60.0;
+
+/// The number of bisections. They determine the needed time to about 10 %.
+const BISECTIONS: usize = 6;
+
+/// A run that is correct, except that the nodes converge after the deadline.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Lateness {
+    /// A quiet time in seconds with which the run passes.
+    pub needed: f64,
+    /// The task's quiet time in seconds.
+    pub deadline: f64,
+    /// The verdict for the learner.
+    pub sentence: String,
+}
+
+impl Lateness {
+    /// Measures the quiet time that a failed run needs. `None` if more time does not help.
+    pub(super) fn of(subject: &Subject, options: &Options, seed: u64) -> Result<Option<Self>, Broken> {
+        let (mut fails, mut needed) = (options.quiet_time, patient(options).quiet_time);
+        if !passes(subject, &patient(options), &Plan::Random, seed)? {
+            return Ok(None);
+        }
+        for _ in 0..BISECTIONS {
+            // The geometric mean, rounded up to a tenth of a second.
+            let quiet_time = (10.0 * (fails.max(0.1) * needed).sqrt()).ceil() / 10.0;
+            if passes(subject, &Options { quiet_time, ..options.clone() }, &Plan::Random, seed)? {
+                needed = quiet_time;
+            } else {
+                fails = quiet_time;
+            }
+        }
+
+        let deadline = options.quiet_time;
+        let sentence = format!("Correct, but too slow: {}.", facts(needed, deadline));
+        Ok(Some(Self { needed, deadline, sentence }))
+    }
+
+    /// The missed deadline as one of several reasons why a task is not solved.
+    pub(super) fn reason(&self) -> String {
+        format!("The node is too slow: {}.", facts(self.needed, self.deadline))
+    }
+
+    /// The cause of the run's failure.
+    pub(super) fn cause(&self) -> Cause {
+        Cause {
+            kind: CauseKind::NeverTold,
+            sentence: format!("the result is correct, but too slow: {}", facts(self.needed, self.deadline)),
+            sure: true,
+            lesson: "gossip",
+            operation: None,
+            message: None,
+            told_by: Vec::new(),
+            requests: Vec::new(),
+        }
+    }
+}
+
+fn facts(needed: f64, deadline: f64) -> String {
+    format!(
+        "the nodes needed {needed} s after the load to show all updates, and the deadline is {deadline} s"
+    )
+}
+
+/// The options with a quiet time that is long enough for a slow node.
+pub(super) fn patient(options: &Options) -> Options {
+    Options { quiet_time: PATIENCE.max(options.quiet_time), ..options.clone() }
+}
+
+/// True if a run is valid. One that shows too little for a verdict is not.
+pub(super) fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> Result<bool, Broken> {
+    Ok(subject.run(options, plan, seed, false)?.1.verdict == Validity::Valid)
+}

@@ -1,0 +1,163 @@
+//! Tests the three laws on the merge functions of a node.
+//!
+//! The node's own code answers `{"type": "combine", "field": NAME, "a": A, "b": B}` with
+//! `{"type": "combine_ok", "value": MERGED}`. No runtime needs to know about merges, so this works in any language.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use super::scene::Player;
+use super::stage::{LATENCY, Stage};
+use super::subject::Broken;
+
+/// A merge function of a task, with the values to try.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Merge {
+    name: String,
+    /// Simple values come first.
+    values: Vec<Json>,
+    /// Two arguments and their result. The laws alone would allow a merge that discards all data.
+    #[serde(default)]
+    examples: Vec<[Json; 3]>,
+    /// True if a node may keep its state in another form, and then need not answer.
+    #[serde(default)]
+    optional: bool,
+}
+
+/// The laws and examples that the merges of a node break, each with a counterexample.
+pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, Broken> {
+    if merges.is_empty() {
+        return Ok(Vec::new());
+    }
+    let scene = stage.play(stage.cluster(LATENCY), |player| {
+        let mut now = 100.0;
+        merges.iter().flat_map(|merge| merge.check(player, &mut now)).collect()
+    });
+    match scene {
+        Err(_) if merges.iter().all(|merge| merge.optional) => Ok(Vec::new()),
+        scene => Ok(scene?.0),
+    }
+}
+
+impl Merge {
+    fn check(&self, player: &mut Player<'_>, now: &mut f64) -> Vec<String> {
+        let name = &self.name;
+        let Some(results) = self.results(player, now) else {
+            let reason = format!(
+                "The laws of `{name}` cannot be checked. The node must answer the request `combine` with `combine_ok` \
+                 and the merged `value`, as the starting code does."
+            );
+            return if self.optional { Vec::new() } else { vec![reason] };
+        };
+
+        let laws = [
+            ("idempotent", results.not_idempotent(&self.values)),
+            ("commutative", results.not_commutative(&self.values)),
+            ("associative", results.not_associative(&self.values)),
+        ];
+        let broken = laws.into_iter().filter_map(|(law, example)| Some((law, example?)));
+        let mut reasons: Vec<_> =
+            broken.map(|(law, example)| format!("The merge of `{name}` is not {law}: {example}.")).collect();
+
+        let missed = self.examples.iter().find(|[a, b, expected]| results.of(a, b) != expected);
+        if let Some([a, b, expected]) = missed.filter(|_| reasons.is_empty()) {
+            let result = results.of(a, b);
+            reasons.push(format!(
+                "The merge of `{name}` obeys the laws, but `merge({a}, {b})` is `{result}` and must be `{expected}`."
+            ));
+        }
+        reasons
+    }
+
+    /// Asks for every merge that the laws and examples need. `None` if the node does not answer one of them.
+    fn results(&self, player: &mut Player<'_>, now: &mut f64) -> Option<Results> {
+        let mut results = Results::default();
+        let examples = self.examples.iter().map(|[a, b, _]| (a.clone(), b.clone()));
+        let given = pairs(&self.values).map(|(a, b)| (a.clone(), b.clone()));
+        results.ask(&self.name, given.chain(examples).collect(), player, now)?;
+
+        let mut nested = Vec::new();
+        for (a, b) in pairs(&self.values) {
+            let merged = results.of(a, b);
+            nested.extend(
+                self.values.iter().flat_map(|c| [(merged.clone(), c.clone()), (c.clone(), merged.clone())]),
+            );
+        }
+        results.ask(&self.name, nested, player, now)?;
+        Some(results)
+    }
+}
+
+fn pairs(values: &[Json]) -> impl Iterator<Item = (&Json, &Json)> {
+    values.iter().flat_map(move |a| values.iter().map(move |b| (a, b)))
+}
+
+/// The results of one merge function, by the text of its arguments.
+#[derive(Default)]
+struct Results(BTreeMap<(String, String), Json>);
+
+impl Results {
+    fn ask(
+        &mut self,
+        field: &str,
+        pairs: Vec<(Json, Json)>,
+        player: &mut Player<'_>,
+        now: &mut f64,
+    ) -> Option<()> {
+        let mut clients = BTreeMap::new();
+        for (a, b) in pairs {
+            let key = (a.to_string(), b.to_string());
+            if !self.0.contains_key(&key) {
+                let request = json!({ "type": "combine", "field": field, "a": a, "b": b });
+                clients.entry(key).or_insert_with(|| player.request(*now, 0, request));
+            }
+        }
+
+        *now += 200.0;
+        let recording = player.run_until(*now);
+        for (key, client) in clients {
+            let reply = Some(recording.answer(client)).filter(|reply| reply["type"] == "combine_ok")?;
+            self.0.insert(key, reply.get("value")?.clone());
+        }
+        Some(())
+    }
+
+    fn of(&self, a: &Json, b: &Json) -> &Json {
+        self.0.get(&(a.to_string(), b.to_string())).unwrap_or(&Json::Null)
+    }
+
+    fn not_idempotent(&self, values: &[Json]) -> Option<String> {
+        let a = values.iter().find(|a| self.of(a, a) != *a)?;
+        Some(format!("with a = `{a}`, `merge(a, a)` is `{}`", self.of(a, a)))
+    }
+
+    fn not_commutative(&self, values: &[Json]) -> Option<String> {
+        pairs(values).find_map(|(a, b)| {
+            let (left, right) = (self.of(a, b), self.of(b, a));
+            (left != right).then(|| {
+                format!(
+                    "with a = `{a}` and b = `{b}`, `merge(a, b)` is `{left}`, but `merge(b, a)` is `{right}`"
+                )
+            })
+        })
+    }
+
+    fn not_associative(&self, values: &[Json]) -> Option<String> {
+        let mut triples: Vec<_> =
+            pairs(values).flat_map(|(a, b)| values.iter().map(move |c| (a, b, c))).collect();
+        // Three different values make the clearest example.
+        triples.sort_by_key(|(a, b, c)| a == b || b == c || a == c);
+        triples.into_iter().find_map(|(a, b, c)| {
+            let (left, right) = (self.of(self.of(a, b), c), self.of(a, self.of(b, c)));
+            (left != right).then(|| {
+                format!(
+                    "with a = `{a}`, b = `{b}` and c = `{c}`, `merge(merge(a, b), c)` is `{left}`, but \
+                     `merge(a, merge(b, c))` is `{right}`"
+                )
+            })
+        })
+    }
+}

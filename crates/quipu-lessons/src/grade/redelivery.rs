@@ -1,0 +1,120 @@
+//! Delivers old messages to nodes that have converged. No read may change.
+//!
+//! A random run rarely reads a node between an old message and the next one, which repairs the damage. These scenes do
+//! so after every old message.
+
+use std::collections::BTreeSet;
+
+use quipu_harness::words::printable;
+use quipu_sim::Endpoint;
+
+use super::scene::{Action, Message, Player};
+use super::stage::{Stage, read};
+use super::subject::Broken;
+use super::updates::{removal, shown, small_update};
+
+/// The largest number of messages that a scene delivers.
+const MESSAGES_MAX: usize = 60;
+
+/// The milliseconds between two old messages, and between one of them and its read.
+const SPACING: f64 = 23.0;
+const READ_AFTER: f64 = 3.0;
+
+/// The reason why a message is old.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Old {
+    /// It has arrived before.
+    Duplicate,
+    /// Later messages have overtaken it.
+    Delayed,
+}
+
+/// Describes the first old message that changes a read.
+pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>, Broken> {
+    let (found, _) = stage.play(stage.cluster(1.0), |player| {
+        let (mut at, messages) = converge(stage, player, old)?;
+        let before = shown(player.run_until(at).answer(messages.reader));
+
+        let mut deliveries = Vec::new();
+        for message in messages.old {
+            let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else { continue };
+            player.schedule(at, Action::Send { from, to, body: message.text.clone() });
+            deliveries.push((player.request(at + READ_AFTER, to, read()), message));
+            at += SPACING;
+        }
+
+        let recording = player.run_until(at + 1000.0);
+        let reads =
+            deliveries.into_iter().map(|(client, message)| (shown(recording.answer(client)), message));
+        let (after, message) = reads.into_iter().find(|(after, _)| !after.is_null() && *after != before)?;
+        Some((before, after, message))
+    })?;
+
+    Ok(found.map(|(before, after, Message { from, to, body, .. })| {
+        let body = printable(&body.to_string(), 160);
+        match old {
+            Old::Duplicate => format!(
+                "A message that arrives twice changes the result. {to} showed {before}. Then {from}'s message `{body}` \
+                 arrived again, and {to} showed {after}. A message that is already known must change nothing."
+            ),
+            Old::Delayed => format!(
+                "A late message changes the result. {to} showed {before}. Then {from}'s message `{body}` arrived after \
+                 newer ones, and {to} showed {after}. An old message must neither undo nor repeat an update."
+            ),
+        }
+    }))
+}
+
+/// The old messages of a converged cluster, and a client that has read its value.
+struct Converged {
+    old: Vec<Message>,
+    reader: u32,
+}
+
+/// Updates each node in two rounds, and returns the time at which all show the same. For delayed messages, the links
+/// are cut during the first round. `None` if the nodes do not converge, which other checks report.
+fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64, Converged)> {
+    let (workload, round) = (stage.options.workload, 1000.0 * stage.options.quiet_time.max(3.0));
+    if old == Old::Delayed {
+        stage.links(player, 0.0, Action::Cut);
+        stage.links(player, round, Action::Heal);
+    }
+
+    let mut updates = Vec::new();
+    for node in stage.nodes() {
+        let second = small_update(workload, stage.options.node_count + node);
+        let script = [
+            (100.0, Some(small_update(workload, node))),
+            (round / 2.0, removal(workload, node)),
+            (round + 100.0, removal(workload, node)),
+            (round + 200.0, Some(second)),
+        ];
+        for (at, body) in script {
+            updates.extend(body.map(|body| player.request(at + f64::from(node), node, body)));
+        }
+    }
+
+    let reads = stage.read_all(player, 2.0 * round + 200.0);
+    let end = 2.0 * round + 1200.0;
+    let recording = player.run_until(end);
+    let is_done =
+        |client: &u32| recording.answer(*client)["type"].as_str().is_some_and(|kind| kind != "error");
+    let values: BTreeSet<_> =
+        reads.iter().map(|client| shown(recording.answer(*client)).to_string()).collect();
+    if !updates.iter().chain(&reads).all(is_done) || values.len() > 1 {
+        return None;
+    }
+
+    let mut seen = BTreeSet::new();
+    let messages: Vec<_> = recording
+        .between_nodes()
+        .filter(|message| if old == Old::Delayed { message.is_lost } else { message.arrived.is_some() })
+        .filter(|message| seen.insert((message.from, message.to, message.body.to_string())))
+        .collect();
+    // The newest come first: repeating them tests idempotence alone.
+    let sample = messages.iter().rev().step_by(messages.len().div_ceil(MESSAGES_MAX).max(1));
+    Some((
+        end,
+        Converged { old: sample.map(|message| (*message).clone()).collect(), reader: *reads.first()? },
+    ))
+}

@@ -1,0 +1,296 @@
+//! The demands of a task's text that its test runs do not check, or only by luck.
+//!
+//! A node can return correct values without doing the task: with a leader instead of compare-and-swap, or with a tick
+//! that is 500 times as fast. Each requirement is an experiment that returns the reason why a node misses it. The
+//! reasons name no function of any language.
+
+use std::collections::BTreeSet;
+
+use quipu_harness::history::NemesisKind;
+use quipu_sim::Distribution;
+use serde::Deserialize;
+
+use super::redelivery::{Old, changed_read};
+use super::rules::Rules;
+use super::scene::{Action, Link, Player};
+use super::stage::{LATENCY, Stage, add, read};
+use super::subject::{Broken, Cluster};
+use super::techniques::{replicated, stored};
+use super::updates::{shows, update};
+
+/// A requirement, with its name in `task.json`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Requirement {
+    SeparateMemory,
+    LossRecovery,
+    Duplicates,
+    Reordering,
+    CurrentReads,
+    CompareAndSwap,
+    Lock,
+    CountPerNode,
+    Halves,
+    OnePeer,
+    RandomPeer,
+    Forwarding,
+    IdleBudget,
+}
+
+/// The reason why a node misses a requirement, if it does.
+type Reason = Result<Option<String>, Broken>;
+
+/// The reasons why a node misses the requirements that a task lists, or that follow from its faults.
+pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Broken> {
+    let options = &rules.options;
+    let implied = [
+        (Requirement::SeparateMemory, true),
+        (Requirement::LossRecovery, options.nemesis.contains(&NemesisKind::Partition) || options.loss > 0.0),
+        (Requirement::Duplicates, !stage.has_stores() || options.duplicate > 0.0),
+        (Requirement::Reordering, !stage.has_stores()),
+    ];
+    let implied = implied.into_iter().filter(|(_, applies)| *applies && options.node_count > 1);
+    let mut all: BTreeSet<_> = implied.map(|(name, _)| name).chain(rules.requires.iter().copied()).collect();
+
+    let mut reasons = Vec::new();
+    while let Some(requirement) = all.pop_first() {
+        let Some(reason) = requirement.check(stage)? else { continue };
+        reasons.push(reason);
+        // The same mistake usually fails both.
+        if requirement == Requirement::Duplicates {
+            all.remove(&Requirement::Reordering);
+        }
+    }
+    Ok(reasons)
+}
+
+impl Requirement {
+    fn check(self, stage: &Stage<'_>) -> Reason {
+        let unless = |is_met: bool, reason: &str| Ok((!is_met).then(|| reason.to_owned()));
+        match self {
+            Self::SeparateMemory => shared_memory(stage),
+            Self::LossRecovery => unrepeated_message(stage),
+            Self::Duplicates => changed_read(stage, Old::Duplicate),
+            Self::Reordering => changed_read(stage, Old::Delayed),
+            Self::CurrentReads => stale_read(stage),
+            Self::Forwarding => unforwarded_update(stage),
+            Self::IdleBudget => idle_messages(stage),
+            Self::CompareAndSwap => unless(
+                stored::swaps_sum(stage)?,
+                "The store never refused an outdated sum, although twelve adds arrived at once. Keep the sum in the \
+                 store, and change it only with compare-and-swap.",
+            ),
+            Self::Lock => unless(
+                stored::locks_sum(stage)?,
+                "The nodes do not take turns to change one sum in the store. Keep the lock, and let only its holder \
+                 change the sum.",
+            ),
+            Self::CountPerNode => unless(
+                replicated::sends_totals(stage)?,
+                "No message contains the total of a node's own adds. Keep one number per node, and send these numbers.",
+            ),
+            Self::Halves => unless(
+                replicated::sends_halves(stage)?,
+                "The messages do not contain a node's increments and decrements as separate totals. Keep two totals \
+                 per node, so that both only grow.",
+            ),
+            Self::OnePeer => {
+                let peers = replicated::fan_out(stage)?;
+                let reason = format!(
+                    "A node sends to {peers} peers at once. In this task, it may send to only one at a time."
+                );
+                unless(peers <= 1, &reason)
+            }
+            Self::RandomPeer => unless(
+                replicated::chooses_at_random(stage)?,
+                "A node sends to the same peers in every run. Choose the peer of each round at random.",
+            ),
+        }
+    }
+}
+
+/// Two different nodes, and whether one has shown the update of the other.
+struct Sight {
+    reader: u16,
+    writer: u16,
+    sees: bool,
+}
+
+/// Updates each node under some faults, and reads on each one after some seconds.
+fn visibility(
+    stage: &Stage<'_>,
+    faults: &dyn Fn(&mut Player<'_>),
+    seconds: f64,
+) -> Result<Vec<Sight>, Broken> {
+    let workload = stage.options.workload;
+    let (reads, recording) = stage.play(stage.cluster(LATENCY), |player| {
+        faults(player);
+        for node in stage.nodes() {
+            player.request(100.0 + f64::from(node), node, update(workload, node));
+        }
+        let reads = stage.read_all(player, 1000.0 * seconds);
+        player.run_until(1000.0 * seconds + 2000.0);
+        reads
+    })?;
+
+    let mut sights = Vec::new();
+    for (reader, client) in stage.nodes().zip(reads) {
+        let sight =
+            |writer| Sight { reader, writer, sees: shows(workload, recording.answer(client), writer) };
+        sights.extend(stage.nodes().filter(|writer| *writer != reader).map(sight));
+    }
+    Ok(sights)
+}
+
+fn shared_memory(stage: &Stage<'_>) -> Reason {
+    let isolate = |player: &mut Player<'_>| {
+        stage.links(player, 0.0, Action::Cut);
+        stage.cut_stores(player);
+    };
+    let leak = visibility(stage, &isolate, 1.0)?.into_iter().find(|sight| sight.sees);
+    Ok(leak.map(|Sight { reader, writer, .. }| {
+        format!(
+            "n{reader} shows an update of n{writer}, although all links are cut. The nodes share memory or files, which \
+             real servers cannot. Send messages instead."
+        )
+    }))
+}
+
+/// The length of the partition in `unrepeated_message`, and the times that nodes get to recover, in seconds.
+const PARTITION: f64 = 15.0;
+const RECOVERY: f64 = 6.0;
+const SLOW_RECOVERY: f64 = 180.0;
+
+/// An update that a `relevant` pair misses long after `healed`. The short scene comes first, because most nodes pass it.
+fn never_seen(
+    stage: &Stage<'_>,
+    faults: &dyn Fn(&mut Player<'_>),
+    healed: f64,
+    relevant: fn(&Sight) -> bool,
+) -> Result<Option<Sight>, Broken> {
+    let missing_after = |seconds| {
+        let sights = visibility(stage, faults, healed + seconds)?;
+        Ok(sights.into_iter().find(|sight| relevant(sight) && !sight.sees))
+    };
+    if missing_after(RECOVERY)?.is_some() { missing_after(SLOW_RECOVERY) } else { Ok(None) }
+}
+
+fn unrepeated_message(stage: &Stage<'_>) -> Reason {
+    let partition = |player: &mut Player<'_>| {
+        stage.links(player, 0.0, Action::Cut);
+        stage.links(player, 1000.0 * PARTITION, Action::Heal);
+    };
+    Ok(never_seen(stage, &partition, PARTITION, |_| true)?.map(|Sight { reader, writer, .. }| {
+        format!(
+            "Nothing repeats a lost message. n{writer} received an update during a partition of {PARTITION} seconds, and \
+             {} minutes after it had healed, n{reader} still did not show that update.",
+            SLOW_RECOVERY / 60.0
+        )
+    }))
+}
+
+fn unforwarded_update(stage: &Stage<'_>) -> Reason {
+    let cut = |player: &mut Player<'_>| player.schedule(0.0, Action::Cut(Link::Nodes(0, 2)));
+    Ok(never_seen(stage, &cut, 0.0, |sight| (sight.writer, sight.reader) == (0, 2))?.map(|_| {
+        "Updates do not spread through other nodes. With only the link between n0 and n2 cut, n2 never showed an update \
+         of n0. Also send what you have heard from others."
+            .into()
+    }))
+}
+
+fn stale_read(stage: &Stage<'_>) -> Reason {
+    // With links between the nodes, a message can be as fast as the client's next request.
+    for is_cut in [false, true] {
+        let load = Load { adds: (6, 101.0), reads: (100, 7.0), is_cut };
+        if let Some(read) = load.missed_add(stage, stage.cluster(1.0))? {
+            return Ok(Some(format!("{read}. A read must also include the adds of other nodes.")));
+        }
+    }
+
+    // If a read does not wait for its fence, it overtakes it half of the time.
+    let mut cluster = stage.cluster(5.0);
+    cluster.network.latency.distribution = Distribution::Uniform;
+    let load = Load { adds: (60, 200.0), reads: (80, 150.0), is_cut: false };
+    Ok(load.missed_add(stage, cluster)?.map(|read| {
+        format!(
+            "{read}. In this run, requests overtook each other on their way to the store. A write makes a read current \
+             only if the node waits for the write's answer before it reads."
+        )
+    }))
+}
+
+/// Adds and reads on each node in turn: their numbers, and the milliseconds between them.
+struct Load {
+    adds: (u16, f64),
+    reads: (u16, f64),
+    /// True if all links between nodes are cut.
+    is_cut: bool,
+}
+
+impl Load {
+    /// Describes the first read that misses an acknowledged add.
+    fn missed_add(&self, stage: &Stage<'_>, cluster: Cluster) -> Result<Option<String>, Broken> {
+        let ((adds, reads), recording) = stage.play(cluster, |player| {
+            if self.is_cut {
+                stage.links(player, 0.0, Action::Cut);
+            }
+            let [adds, reads] = [(self.adds, add(1)), (self.reads, read())].map(|((count, every), body)| {
+                let request = |turn: u16| {
+                    player.request(
+                        100.0 + every * f64::from(turn),
+                        turn % stage.options.node_count,
+                        body.clone(),
+                    )
+                };
+                (0..count).map(request).collect::<Vec<_>>()
+            });
+            player.run_until(1500.0 + self.reads.1 * f64::from(self.reads.0));
+            (adds, reads)
+        })?;
+
+        let replies = adds.iter().filter_map(|client| recording.reply(*client));
+        let acknowledged: Vec<_> = replies
+            .filter(|reply| reply.body["type"] == "add_ok")
+            .filter_map(|reply| reply.arrived)
+            .collect();
+        Ok(reads.into_iter().find_map(|client| {
+            let (request, value) = (recording.request(client)?, recording.answer(client)["value"].as_f64()?);
+            let due = acknowledged.iter().filter(|at| **at < request.sent).count();
+            (value < due as f64).then(|| {
+                format!(
+                    "A read on {} returned {value}, although the acknowledged adds already came to {due}",
+                    request.to
+                )
+            })
+        }))
+    }
+}
+
+/// The tick of the starting code in seconds, and the time after which a node counts as idle in milliseconds.
+const TICK: u16 = 10;
+const IDLE_AFTER: f64 = 2000.0;
+
+fn idle_messages(stage: &Stage<'_>) -> Reason {
+    let per_tick = stage.nodes().len() * (stage.nodes().len() - 1);
+    // The short period comes first, because a fast tick makes the long one expensive.
+    for (ticks, has_add) in [(1, false), (1, true), (10, false), (10, true)] {
+        let seconds = ticks * TICK;
+        let (count, _) = stage.play(stage.cluster(LATENCY), |player| {
+            if has_add {
+                player.request(100.0, 0, add(1));
+            }
+            let recording = player.run_until(IDLE_AFTER + 1000.0 * f64::from(seconds));
+            recording.between_nodes().filter(|message| message.sent > IDLE_AFTER).count()
+        })?;
+
+        let usual = per_tick * usize::from(ticks);
+        // One more round may fall into the period if the tick has jitter.
+        if count > usual + per_tick {
+            return Ok(Some(format!(
+                "While nothing happens, the nodes send {count} messages in {seconds} seconds. The starting code sends \
+                 {usual}, and the task allows no more."
+            )));
+        }
+    }
+    Ok(None)
+}

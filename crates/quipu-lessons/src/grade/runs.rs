@@ -1,0 +1,218 @@
+//! The test runs of a task: one seed with its explanation, many seeds, and the shortest failure.
+
+use std::ops::ControlFlow;
+
+use quipu_harness::cause::story::tell;
+use quipu_harness::check::{Checked, Validity};
+use quipu_harness::history::{MistakeKind, Options, Plan, Run};
+use quipu_harness::report::page::{self, PageData, RunLabels};
+use quipu_harness::report::{results, summary};
+use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
+use quipu_harness::run::world_seed;
+use serde::Serialize;
+use serde_json::Value as Json;
+
+use super::deadline::{Lateness, passes, patient};
+use super::story::{Line, SENTENCES_MAX, lines};
+use super::subject::{Broken, Subject};
+use crate::lab::culprit::mark_culprit;
+use crate::lab::trim::shorten;
+
+/// The limits for shrinking a failure in the simulator: the number of runs, and of the operations in them. They take a
+/// few seconds.
+const SHRINK_RUNS: u64 = 6_000;
+const SHRINK_OPERATIONS: usize = 200_000;
+
+/// The number of runs for shrinking the failure of a program, each of which starts its nodes anew.
+const PROGRAM_SHRINK_RUNS: u64 = 40;
+
+/// One test with its explanation.
+#[derive(Clone, Debug, Serialize)]
+pub struct Explained {
+    /// True if no check found a violation.
+    pub valid: bool,
+    /// The verdict in one sentence.
+    pub verdict: &'static str,
+    /// Set if the run fails only because of the deadline.
+    pub late: Option<Lateness>,
+    /// The summary that `quipu test` prints.
+    pub summary: Vec<String>,
+    /// The content of `results.json`.
+    pub results: Json,
+    /// The run in sentences; of a long run, the cause of its failure.
+    pub story: Vec<Line>,
+    /// The page of the run, a whole HTML document.
+    pub page: String,
+}
+
+/// The outcome of many seeds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Explored {
+    /// Seeds run.
+    pub done: u64,
+    /// Seeds without a valid verdict.
+    pub failed: u64,
+    /// The lowest of them.
+    pub first_failure: Option<u64>,
+    /// Failed seeds that were found to pass with a longer quiet time.
+    pub late: u64,
+    /// The lowest seed that was found to fail with a longer quiet time too.
+    pub first_wrong: Option<u64>,
+}
+
+/// A failing run, made as short as possible.
+#[derive(Clone, Debug, Serialize)]
+pub struct Failure {
+    /// The seed of the run that was shrunk.
+    pub seed: u64,
+    /// Set if that run fails only because of the deadline.
+    pub late: Option<Lateness>,
+    /// The summary of the short run.
+    pub summary: Vec<String>,
+    /// The short run in sentences.
+    pub story: Vec<Line>,
+    /// Its page, a whole HTML document.
+    pub page: String,
+}
+
+/// Runs the seed of the options. `command` and `files` are named on the page.
+pub fn test(
+    subject: &Subject,
+    options: &Options,
+    command: &str,
+    files: &[String],
+) -> Result<Explained, Broken> {
+    let seed = world_seed(options.seed);
+    let (run, mut checked) = subject.run(options, &Plan::Random, seed, true)?;
+    let valid = checked.verdict == Validity::Valid;
+    let late = if valid { None } else { Lateness::of(subject, options, seed)? };
+    blame_deadline(&mut checked, late.as_ref());
+
+    let told = tell(&run, &checked);
+    let shown = if told.len() <= SENTENCES_MAX { &told[..] } else { &[] };
+    let labels = RunLabels { node: &subject.label, command, is_virtual: true, files };
+    Ok(Explained {
+        valid,
+        verdict: checked.verdict.sentence(),
+        late,
+        summary: summary::lines(options, &run, &checked),
+        results: results::to_json(options, &subject.label, &run, &checked),
+        page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
+        story: lines(&run, &checked, told, &[]),
+    })
+}
+
+/// Runs the seeds from that of the options on. With `may_be_slow`, failed runs are repeated with a longer quiet time,
+/// until one of them fails again.
+pub fn many(subject: &Subject, options: &Options, seeds: u64, may_be_slow: bool) -> Result<Explored, Broken> {
+    let mut explored = Explored::default();
+    for seed in (0..seeds).map(|offset| options.seed.wrapping_add(offset)) {
+        let options = Options { seed, ..options.clone() };
+        explored.done += 1;
+        if seed_passes(subject, &options)? {
+            continue;
+        }
+
+        explored.failed += 1;
+        explored.first_failure.get_or_insert(seed);
+        if may_be_slow && explored.first_wrong.is_none() {
+            if seed_passes(subject, &patient(&options))? {
+                explored.late += 1;
+            } else {
+                explored.first_wrong = Some(seed);
+            }
+        }
+    }
+    Ok(explored)
+}
+
+/// True if the run of the options' seed is valid. A crash or a malformed reply of a program is an error, as it is for
+/// an interpreted node.
+pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, Broken> {
+    let (run, checked) = subject.run(options, &Plan::Random, world_seed(options.seed), false)?;
+    let is_error = |kind| matches!(kind, MistakeKind::Exited | MistakeKind::MalformedReply);
+    match run.mistakes.iter().find(|mistake| is_error(mistake.kind)) {
+        Some(mistake) => Err(Broken(mistake.to_string())),
+        None => Ok(checked.verdict == Validity::Valid),
+    }
+}
+
+/// Shrinks the run of the options' seed. `None` if it is valid. `watch` can end the search early.
+pub fn shortest(
+    subject: &Subject,
+    options: &Options,
+    watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
+) -> Result<Option<Failure>, Broken> {
+    let seed = world_seed(options.seed);
+    let (run, checked) = subject.run(options, &Plan::Random, seed, true)?;
+    if checked.verdict == Validity::Valid {
+        return Ok(None);
+    }
+    let late = Lateness::of(subject, options, seed)?;
+    let Some(kind) = checked.kinds.first().copied() else {
+        return Ok(Some(failure(subject, options, options.seed, (run, checked), late, None)));
+    };
+
+    let failing = Failing { options: options.clone(), script: run.script(), world_seed: seed, kind };
+    let short = shrunk(subject, failing, watch);
+    let plan = Plan::Script(short.script.clone());
+    let patient = patient(options);
+    // A node can be both wrong and slow. Its shortest run must show that it is wrong.
+    if late.is_none()
+        && *options != patient
+        && passes(subject, &super::deadline::patient(&short.options), &plan, short.world_seed)?
+    {
+        return shortest(subject, &patient, watch);
+    }
+
+    let again = subject.run(&short.options, &plan, short.world_seed, true)?;
+    // A program that does not depend on the seed alone may pass this time.
+    Ok(Some(if again.1.verdict == Validity::Valid {
+        failure(subject, options, options.seed, (run, checked), late, None)
+    } else {
+        failure(subject, &short.options, options.seed, again, late, Some(&short))
+    }))
+}
+
+fn shrunk(subject: &Subject, failing: Failing, watch: &mut dyn FnMut(Effort) -> ControlFlow<()>) -> Failing {
+    let mut operations = 0;
+    let mut watch = |failing: &Failing, effort| {
+        operations += failing.script.operations.len();
+        subject.flow()?;
+        if operations > SHRINK_OPERATIONS { ControlFlow::Break(()) } else { watch(effort) }
+    };
+    let attempt = |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
+    match subject.make() {
+        Some(make) => shrink(failing, make, SHRINK_RUNS, &mut watch).0,
+        None => shrink_program(failing, &attempt, PROGRAM_SHRINK_RUNS, &mut watch).0,
+    }
+}
+
+/// Describes a failed run. `script` repeats it, if it is short enough to look for the wrong step.
+fn failure(
+    subject: &Subject,
+    options: &Options,
+    seed: u64,
+    (mut run, mut checked): (Run, Checked),
+    late: Option<Lateness>,
+    script: Option<&Failing>,
+) -> Failure {
+    let probed = script.zip(subject.make());
+    let readings = probed.map(|(script, make)| mark_culprit(script, make, &run, &mut checked));
+    blame_deadline(&mut checked, late.as_ref());
+    let summary = summary::lines(options, &run, &checked);
+
+    shorten(&mut run, &checked);
+    let told = tell(&run, &checked);
+    let labels = RunLabels { node: &subject.label, command: "", is_virtual: true, files: &[] };
+    let page = page::render(&PageData::from_run(options, labels, &run, &checked, &told));
+    Failure { seed, late, summary, story: lines(&run, &checked, told, &readings.unwrap_or_default()), page }
+}
+
+/// Replaces the causes of a late run. They describe messages that had only not been sent yet.
+fn blame_deadline(checked: &mut Checked, late: Option<&Lateness>) {
+    if let Some(late) = late {
+        checked.causes = vec![late.cause()];
+    }
+}

@@ -1,0 +1,293 @@
+//! Plays a script of requests and faults on a cluster, and records every message.
+//!
+//! Times are milliseconds since the nodes have started.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quipu_harness::history::{Bodies, MistakeKind, SeqKv};
+use quipu_harness::world::World;
+use quipu_maelstrom::{ReplyShape, decode_request, encode_request, parse_body};
+use quipu_node::{REPLY_WITHIN, Request, Time, Value};
+use quipu_sim::{Endpoint, Fault, Latency, NetworkConfig, Partition, TraceEvent, TraceKind};
+use serde_json::Value as Json;
+
+use super::subject::{Broken, Cluster, Subject};
+
+/// A link that can be cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    /// Between two nodes, the lower one first.
+    Nodes(u16, u16),
+    /// Between a node and all stores.
+    Stores(u16),
+}
+
+/// A step of a script.
+#[derive(Clone, Debug)]
+pub enum Action {
+    /// A client's request. Each request needs a client of its own.
+    Request {
+        /// The number of the client.
+        client: u32,
+        /// The receiver.
+        node: u16,
+        /// The body in Maelstrom's form.
+        body: Json,
+    },
+    /// A message in the name of a node.
+    Send {
+        /// The sender.
+        from: u16,
+        /// The receiver.
+        to: u16,
+        /// The body, as JSON.
+        body: String,
+    },
+    /// Cuts a link.
+    Cut(Link),
+    /// Repairs a link.
+    Heal(Link),
+    /// Stops a node. Its memory is lost.
+    Kill(u16),
+    /// Starts a stopped node again.
+    Restart(u16),
+}
+
+/// A message of a scene.
+#[derive(Clone, Debug)]
+pub struct Message {
+    /// The sender.
+    pub from: Endpoint,
+    /// The receiver.
+    pub to: Endpoint,
+    /// The time of sending.
+    pub sent: f64,
+    /// The time of arrival. `None` if it was lost or has not arrived yet.
+    pub arrived: Option<f64>,
+    /// True if the network has dropped it.
+    pub is_lost: bool,
+    /// The body as it was sent.
+    pub text: String,
+    /// True between nodes that wrote `text` themselves. Built-in nodes do not speak JSON.
+    pub is_verbatim: bool,
+    /// The body without `msg_id` and `in_reply_to`.
+    pub body: Json,
+    /// The `msg_id` of a request to a store, or the `in_reply_to` of its answer.
+    pub number: Option<i64>,
+}
+
+/// Everything that has happened in a scene.
+#[derive(Clone, Debug, Default)]
+pub struct Recording {
+    /// All messages in the order of sending.
+    pub messages: Vec<Message>,
+    /// All events.
+    pub trace: Vec<TraceEvent>,
+    /// The indices of the clients' requests and of the replies to them.
+    requests: BTreeMap<u32, usize>,
+    replies: BTreeMap<u32, usize>,
+    indices: BTreeMap<u64, usize>,
+}
+
+impl Recording {
+    /// The request of a client.
+    pub fn request(&self, client: u32) -> Option<&Message> {
+        self.messages.get(*self.requests.get(&client)?)
+    }
+
+    /// The reply that has reached a client in time.
+    pub fn reply(&self, client: u32) -> Option<&Message> {
+        let (request, reply) = (self.request(client)?, self.messages.get(*self.replies.get(&client)?)?);
+        let is_in_time = reply.sent - request.arrived? <= 1000.0 * REPLY_WITHIN.as_secs_f64();
+        (is_in_time && reply.arrived.is_some()).then_some(reply)
+    }
+
+    /// The body of the reply to a client; null without one.
+    pub fn answer(&self, client: u32) -> &Json {
+        self.reply(client).map_or(&Json::Null, |reply| &reply.body)
+    }
+
+    /// The messages between nodes.
+    pub fn between_nodes(&self) -> impl DoubleEndedIterator<Item = &Message> {
+        let is_peer = |end: Endpoint| matches!(end, Endpoint::Node(_));
+        self.messages.iter().filter(move |message| is_peer(message.from) && is_peer(message.to))
+    }
+
+    fn sent(&mut self, event: &TraceEvent, at: f64, bodies: &Bodies) {
+        let text = bodies.get(event.id).unwrap_or("null");
+        let index = self.messages.len();
+        match (event.from, event.to) {
+            (Endpoint::Client(client), _) => drop(self.requests.insert(client, index)),
+            (_, Endpoint::Client(client)) => drop(self.replies.entry(client).or_insert(index)),
+            _ => {}
+        }
+        self.indices.insert(event.id, index);
+
+        let mut body: Json = serde_json::from_str(text).unwrap_or_default();
+        let mut take = |name| body.as_object_mut()?.remove(name)?.as_i64();
+        let (msg_id, in_reply_to) = (take("msg_id"), take("in_reply_to"));
+        self.messages.push(Message {
+            from: event.from,
+            to: event.to,
+            sent: at,
+            arrived: None,
+            is_lost: false,
+            text: text.to_owned(),
+            is_verbatim: bodies.evidence(event.id).is_some(),
+            body,
+            number: in_reply_to.or(msg_id),
+        });
+    }
+
+    fn message(&mut self, id: u64) -> Option<&mut Message> {
+        self.messages.get_mut(*self.indices.get(&id)?)
+    }
+}
+
+/// The cluster of a scene. Its messages do not wait for each other, so that each action happens on time.
+pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
+    let latency = Latency { mean: duration(latency), ..Latency::default() };
+    let network = NetworkConfig { latency, apart: true, ..NetworkConfig::default() };
+    Cluster { node_count, network, seq_kv: SeqKv::Maelstrom, seed, trace: true }
+}
+
+/// Starts a cluster and lets `direct` play on it. Returns its result and the recording.
+///
+/// # Errors
+/// A node does not start, or crashes.
+pub fn play<T>(
+    subject: &Subject,
+    cluster: Cluster,
+    direct: impl FnOnce(&mut Player<'_>) -> T,
+) -> Result<(T, Recording), Broken> {
+    subject.with_world(cluster, |world| {
+        // A program has exchanged `init` by now.
+        world.take_trace();
+        let (began, recording) = (world.now(), Recording::default());
+        let mut player = Player { world, began, cuts: Vec::new(), script: Vec::new(), clients: 0, recording };
+        let result = direct(&mut player);
+
+        let mistakes = player.world.finish();
+        match mistakes.iter().find(|mistake| mistake.kind == MistakeKind::Exited) {
+            Some(exit) => Err(Broken(exit.to_string())),
+            None => Ok((result, player.recording)),
+        }
+    })?
+}
+
+/// A cluster while its script runs.
+pub struct Player<'a> {
+    world: &'a mut dyn World,
+    began: Time,
+    cuts: Vec<Link>,
+    /// The actions that have not happened yet.
+    script: Vec<(f64, Action)>,
+    clients: u32,
+    recording: Recording,
+}
+
+impl std::fmt::Debug for Player<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Player").field("script", &self.script).finish_non_exhaustive()
+    }
+}
+
+impl Player<'_> {
+    /// Schedules an action. Actions with the same time keep their order.
+    pub fn schedule(&mut self, at: f64, action: Action) {
+        self.script.push((at, action));
+    }
+
+    /// Schedules the request of a new client, and returns the client's number.
+    pub fn request(&mut self, at: f64, node: u16, body: Json) -> u32 {
+        let client = self.clients;
+        self.clients += 1;
+        self.schedule(at, Action::Request { client, node, body });
+        client
+    }
+
+    /// Runs the script up to a time, and returns the recording so far.
+    pub fn run_until(&mut self, until: f64) -> &Recording {
+        self.script.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        let later = self.script.split_off(self.script.partition_point(|(at, _)| *at <= until));
+        for (at, action) in std::mem::replace(&mut self.script, later) {
+            self.wait(at);
+            self.act(action);
+        }
+        self.wait(until);
+        self.record();
+        &self.recording
+    }
+
+    fn wait(&mut self, until: f64) {
+        while self.world.run_until(self.began + duration(until)).is_some() {}
+    }
+
+    fn act(&mut self, action: Action) {
+        match action {
+            // The recording has each reply as it was sent, so the world's check of its shape is not used.
+            Action::Request { client, node, body } => {
+                self.world.request(client, node, 1, &request_of(&body), ReplyShape::Add);
+            }
+            Action::Send { from, to, body } => self.world.send_as(from, to, &body),
+            Action::Cut(link) => {
+                self.cuts.push(link);
+                self.block(link);
+            }
+            Action::Heal(link) => {
+                self.cuts.retain(|cut| *cut != link);
+                // A world heals all links at once.
+                self.world.inject(&Fault::Heal);
+                self.world.inject(&Fault::StoreHeal);
+                self.cuts.clone().into_iter().for_each(|cut| self.block(cut));
+            }
+            Action::Kill(node) => self.world.inject(&Fault::Kill(vec![node])),
+            Action::Restart(node) => self.world.inject(&Fault::Restart(vec![node])),
+        }
+    }
+
+    fn block(&mut self, link: Link) {
+        match link {
+            Link::Nodes(one, other) => {
+                for (receiver, sender) in [(one, other), (other, one)] {
+                    self.world.inject(&Fault::Partition(Partition::one_way(receiver, sender)));
+                }
+            }
+            Link::Stores(node) => self.world.inject(&Fault::StorePartition(vec![node])),
+        }
+    }
+
+    fn record(&mut self) {
+        let bodies = self.world.take_bodies();
+        for event in self.world.take_trace() {
+            let at = 1000.0 * event.at.since(self.began).as_secs_f64();
+            match (&event.kind, self.recording.message(event.id)) {
+                (TraceKind::Sent, _) => self.recording.sent(&event, at, &bodies),
+                (TraceKind::Received, Some(message)) => message.arrived = Some(at),
+                (TraceKind::Lost(_), Some(message)) => message.is_lost = true,
+                _ => {}
+            }
+            self.recording.trace.push(event);
+        }
+    }
+}
+
+fn duration(millis: f64) -> Duration {
+    Duration::try_from_secs_f64(millis / 1000.0).unwrap_or_default()
+}
+
+/// Converts a body to a request that keeps all its fields.
+fn request_of(body: &Json) -> Request {
+    let text = body.to_string();
+    let mut fields = parse_body(&text).unwrap_or_default();
+    let is_complete = |request: &Request| {
+        let encoded = encode_request(request, 0);
+        fields.keys().all(|name| encoded.contains_key(name))
+    };
+    decode_request(&text).request.ok().filter(is_complete).unwrap_or_else(|| {
+        let kind = fields.remove("type").as_ref().and_then(Value::as_text).unwrap_or_default().into();
+        Request::Custom { kind, fields: Value::Map(Arc::new(fields)) }
+    })
+}

@@ -1,0 +1,110 @@
+//! A run in sentences, with the step at which it goes wrong.
+
+use quipu_harness::cause::story::Sentence;
+use quipu_harness::check::{Checked, Validity};
+use quipu_harness::history::{Answer, Operation, Run};
+use quipu_sim::TraceKind;
+use serde::Serialize;
+
+use crate::lab::culprit::Reading;
+
+/// The largest number of sentences of a run that is told in full. Of a longer one, only the cause is told.
+pub(super) const SENTENCES_MAX: usize = 80;
+
+/// One sentence of a story.
+#[derive(Clone, Debug, Serialize)]
+pub struct Line {
+    /// Milliseconds since the start.
+    pub at: f64,
+    /// The sentence.
+    pub text: String,
+    /// True if it describes the message that decided the failure or, without a known cause, the first wrong answer.
+    pub guilty: bool,
+    /// The messages that it describes: none, one, or a request to a store and its answer.
+    pub messages: Vec<Arrow>,
+}
+
+/// A message in the picture of a story.
+#[derive(Clone, Debug, Serialize)]
+pub struct Arrow {
+    /// The sender.
+    pub from: String,
+    /// The receiver.
+    pub to: String,
+    /// The content in a few words.
+    pub label: String,
+    /// True if it never arrived.
+    pub lost: bool,
+    /// The value that the receiver shows after it, if that is known.
+    pub value: Option<String>,
+}
+
+/// The lines of a story. A long story is replaced by the messages that show the cause of the failure.
+pub(super) fn lines(
+    run: &Run,
+    checked: &Checked,
+    mut told: Vec<Sentence>,
+    readings: &[Reading],
+) -> Vec<Line> {
+    let cause = checked.causes.first();
+    if let Some(cause) = cause.filter(|_| told.len() > SENTENCES_MAX) {
+        told.retain(|sentence| sentence.at.is_none());
+        told.splice(0..0, cause.story(run));
+    }
+    let message = cause.and_then(|cause| cause.message);
+    // A request without an answer is itself the sign of the failure.
+    let wrong = wrong_answer(run, checked).map(|operation| match operation.answer {
+        Answer::Missing => (operation.invoked, " asks "),
+        _ => (operation.completed, " answers "),
+    });
+    let is_guilty = |sentence: &Sentence| match message {
+        Some(message) => sentence.messages.contains(&message),
+        None => wrong.is_some_and(|(at, verb)| sentence.at == Some(at) && sentence.text.contains(verb)),
+    };
+    let mut at = 0.0;
+    let mut lines = Vec::new();
+    for sentence in told {
+        at = sentence.at.map_or(at, |moment| 1000.0 * moment.as_secs_f64());
+        let guilty = is_guilty(&sentence);
+        let messages = sentence.messages.iter().filter_map(|id| arrow(run, *id, readings)).collect();
+        lines.push(Line { at, text: sentence.text, guilty, messages });
+    }
+    if let Some(cause) = cause {
+        lines.push(Line {
+            at,
+            text: format!("Cause: {}.", cause.sentence),
+            guilty: false,
+            messages: Vec::new(),
+        });
+    }
+    lines
+}
+
+fn arrow(run: &Run, message: u64, readings: &[Reading]) -> Option<Arrow> {
+    let mut events = run.trace.iter().filter(|event| event.id == message);
+    let sent = events.next()?;
+    Some(Arrow {
+        from: sent.from.to_string(),
+        to: sent.to.to_string(),
+        label: sent.label.clone(),
+        lost: events.any(|event| matches!(event.kind, TraceKind::Lost(_))),
+        value: readings
+            .iter()
+            .find(|reading| reading.message == message)
+            .map(|reading| reading.value.clone()),
+    })
+}
+
+/// The first operation whose answer is wrong, or the last one of a failed run if no single answer is.
+fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
+    if checked.verdict != Validity::Invalid {
+        return None;
+    }
+    let finding = checked.workload();
+    let is_wrong = |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
+    let found = checked.reads.iter().flat_map(|check| &check.examples).map(|example| example.operation);
+    let unserved = checked.findings.iter().flat_map(|finding| &finding.blamed).copied();
+    let known = finding.blamed.iter().copied().chain(unserved).chain(found).next();
+    let found = run.history.iter().find(is_wrong).or_else(|| run.history.get(known?));
+    found.or_else(|| run.history.iter().rfind(|op| op.is_ok()))
+}

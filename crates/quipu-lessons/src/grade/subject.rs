@@ -1,0 +1,178 @@
+//! The node under test: a state machine in the simulator, or a program in lock step.
+
+use std::fmt;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use quipu_harness::cause::judge;
+use quipu_harness::check::Checked;
+use quipu_harness::history::{Options, Plan, Run, SeqKv};
+use quipu_harness::run::run;
+#[cfg(not(target_family = "wasm"))]
+use quipu_harness::world::lockstep::Program;
+use quipu_harness::world::{MakeNode, VirtualWorld, World, network_config, seq_kv_model};
+use quipu_sim::{NetworkConfig, SimConfig};
+
+/// A node under test.
+#[derive(Clone)]
+pub struct Subject {
+    /// The name in reports.
+    pub label: String,
+    nodes: Nodes,
+}
+
+#[derive(Clone)]
+enum Nodes {
+    Simulated {
+        make: MakeNode,
+        error: fn() -> Option<String>,
+    },
+    #[cfg(not(target_family = "wasm"))]
+    Program(Program),
+}
+
+/// The reason why a run has no verdict: the node does not start, crashes, or cannot be simulated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Broken(pub String);
+
+impl fmt::Display for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Broken {}
+
+/// The parameters of a simulated cluster.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    /// The number of nodes.
+    pub node_count: u16,
+    /// The network.
+    pub network: NetworkConfig,
+    /// The behaviour of `seq-kv`.
+    pub seq_kv: SeqKv,
+    /// The seed of the world.
+    pub seed: u64,
+    /// True if all messages are recorded.
+    pub trace: bool,
+}
+
+impl fmt::Debug for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subject").field("label", &self.label).finish_non_exhaustive()
+    }
+}
+
+impl Subject {
+    /// A node in the simulator.
+    pub fn simulated(label: impl Into<String>, make: MakeNode) -> Self {
+        Self::interpreted(label, make, || None)
+    }
+
+    /// A node in the simulator whose source can fail. `error` describes the first error of the current run.
+    pub fn interpreted(label: impl Into<String>, make: MakeNode, error: fn() -> Option<String>) -> Self {
+        Self { label: label.into(), nodes: Nodes::Simulated { make, error } }
+    }
+
+    /// A program in lock step.
+    #[cfg(not(target_family = "wasm"))]
+    pub fn program(program: Program) -> Self {
+        Self { label: "your node".into(), nodes: Nodes::Program(program) }
+    }
+
+    /// The constructor of a node in the simulator. `None` for a program.
+    pub(super) fn make(&self) -> Option<&MakeNode> {
+        match &self.nodes {
+            Nodes::Simulated { make, .. } => Some(make),
+            #[cfg(not(target_family = "wasm"))]
+            Nodes::Program(_) => None,
+        }
+    }
+
+    /// Breaks once the node's source has failed.
+    pub(super) fn flow(&self) -> ControlFlow<()> {
+        match &self.nodes {
+            Nodes::Simulated { error, .. } if error().is_some() => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        }
+    }
+
+    /// Runs a test and judges it.
+    pub(super) fn run(
+        &self,
+        options: &Options,
+        plan: &Plan,
+        seed: u64,
+        trace: bool,
+    ) -> Result<(Run, Checked), Broken> {
+        let network = network_config(options, Duration::from_secs_f64(options.hop / 1000.0));
+        let cluster =
+            Cluster { node_count: options.node_count, network, seq_kv: options.seq_kv, seed, trace };
+        let run = self.with_world(cluster, |world| run(options, plan, world, &mut |_| self.flow()))?;
+        let run = run.map_err(|error| Broken(error.to_string()))?;
+
+        let mut checked = judge(options, &run);
+        // The simulator's only mistake is a late reply, which does not change a verdict.
+        if self.make().is_none() {
+            checked.heed(&run.mistakes);
+        }
+        Ok((run, checked))
+    }
+
+    /// Starts a cluster of this node, and passes it to `act`.
+    pub(super) fn with_world<T>(
+        &self,
+        cluster: Cluster,
+        act: impl FnOnce(&mut dyn World) -> T,
+    ) -> Result<T, Broken> {
+        match &self.nodes {
+            Nodes::Simulated { make, error } => {
+                let Cluster { node_count: nodes, network, seq_kv, seed, trace } = cluster;
+                let seq_kv = seq_kv_model(seq_kv);
+                let config = SimConfig { nodes, network, seq_kv, trace, ..SimConfig::default() };
+                let result = act(&mut VirtualWorld::with_config(config, seed, make));
+                error().map_or(Ok(result), |error| Err(Broken(error)))
+            }
+            #[cfg(not(target_family = "wasm"))]
+            Nodes::Program(program) => in_lock_step(program, cluster, act),
+        }
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+fn in_lock_step<T>(
+    program: &Program,
+    cluster: Cluster,
+    act: impl FnOnce(&mut dyn World) -> T,
+) -> Result<T, Broken> {
+    use quipu_harness::run::program::Scratch;
+    use quipu_harness::world::lockstep::{self, EscapeSlot};
+    use quipu_harness::world::process::{NodeNames, ProcessConfig};
+
+    let scratch = Scratch::create().map_err(|error| {
+        Broken(format!("cannot write to {}: {error}; set TMPDIR", std::env::temp_dir().display()))
+    })?;
+    let config = ProcessConfig {
+        launch: program.clone(),
+        node_count: cluster.node_count,
+        names: NodeNames::default(),
+        network: cluster.network,
+        seq_kv: seq_kv_model(cluster.seq_kv),
+        seed: cluster.seed,
+        logs: scratch.path().to_owned(),
+        folders: scratch.path().join("files"),
+        init_within: Duration::from_secs(10),
+        trace: cluster.trace,
+        like_maelstrom: false,
+        echo_stderr: false,
+    };
+
+    let escape = EscapeSlot::default();
+    let result = lockstep::start(config, &escape).map(|mut world| act(&mut world));
+    // Any other error is only a consequence of the escape.
+    match escape.get() {
+        Some(escape) => Err(Broken(escape.to_string())),
+        None => result.map_err(|error| Broken(error.to_string())),
+    }
+}

@@ -1,0 +1,128 @@
+//! Experiments on counters in a store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_node::Service;
+
+use crate::grade::scene::Recording;
+use crate::grade::stage::{Call, Stage, add, amount, amounts_in, calls, contains, read};
+use crate::grade::subject::Broken;
+
+/// The time at which the reads of [`contention`] begin, and the time between them.
+const READS_FROM: f64 = 3000.0;
+const READ_EVERY: f64 = 500.0;
+
+/// Maelstrom's code for a swap from a value that the key does not hold.
+const PRECONDITION_FAILED: i64 = 22;
+
+/// Four simultaneous adds on each of up to three nodes. Later, one read on each node, whose clients are returned.
+fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), Broken> {
+    let play = || {
+        stage.play(stage.cluster(5.0), |player| {
+            let mut reads = Vec::new();
+            for node in stage.nodes().take(3) {
+                for turn in 0..4 {
+                    player.request(100.0, node, add(amount(4 * node + turn)));
+                }
+                reads.push(player.request(READS_FROM + f64::from(node) * READ_EVERY, node, read()));
+            }
+            player.run_until(READS_FROM + 3.0 * READ_EVERY);
+            reads
+        })
+    };
+    stage.contention.get_or_init(play).as_ref().map_err(Clone::clone)
+}
+
+impl Call<'_> {
+    fn is(&self, kind: &str) -> bool {
+        self.body["type"] == kind
+    }
+
+    /// The sums of deltas that the call stores.
+    fn stored(&self) -> Vec<i64> {
+        amounts_in(&self.body[if self.is("cas") { "to" } else { "value" }])
+    }
+
+    /// True for a write or a swap that tries to add to a sum.
+    fn changes_sum(&self) -> bool {
+        let before = amounts_in(&self.body["from"]);
+        self.stored().iter().any(|sum| !before.contains(sum))
+    }
+
+    fn is_refused(&self) -> bool {
+        self.answer["code"] == PRECONDITION_FAILED
+    }
+
+    fn succeeded(&self) -> bool {
+        self.answer["type"].as_str().is_some_and(|kind| kind.ends_with("_ok"))
+    }
+}
+
+fn writers(calls: &[Call<'_>]) -> usize {
+    calls.iter().map(|call| call.node).collect::<BTreeSet<_>>().len()
+}
+
+/// The calls that change a sum, grouped by key.
+fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, Broken> {
+    let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for call in calls(&contention(stage)?.1).into_iter().filter(Call::changes_sum) {
+        keys.entry((call.service, call.body["key"].to_string())).or_default().push(call);
+    }
+    Ok(keys.into_values().collect())
+}
+
+pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, Broken> {
+    Ok(stage.nodes().len() == 1 && calls(&contention(stage)?.1).is_empty())
+}
+
+/// True if a sum changes by compare-and-swap alone, and the store refuses outdated swaps.
+pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
+    let keys = changes_by_key(stage)?;
+    Ok(keys.iter().any(|calls| calls.iter().any(Call::is_refused) && calls.iter().all(|call| call.is("cas"))))
+}
+
+/// True if several nodes take turns to change one sum: each change builds on the previous one, none is refused, and the
+/// nodes coordinate through other writes or messages.
+pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
+    let (_, recording) = contention(stage)?;
+    let coordinates = recording.between_nodes().next().is_some()
+        || calls(recording).iter().any(|call| !call.is("read") && !call.changes_sum());
+    let takes_turns = |changes: &Vec<Call<'_>>| {
+        let sums: Vec<_> = changes.iter().filter_map(|call| call.stored().into_iter().max()).collect();
+        let is_serial = sums.is_sorted_by(|earlier, later| contains(*later, *earlier));
+        writers(changes) > 1 && is_serial && !changes.iter().any(Call::is_refused)
+    };
+    Ok(coordinates && changes_by_key(stage)?.iter().any(takes_turns))
+}
+
+pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, Broken> {
+    let keys = changes_by_key(stage)?;
+    Ok(keys.len() > 1 && keys.len() == stage.nodes().len() && keys.iter().all(|calls| writers(calls) == 1))
+}
+
+/// True if `holds` for the successful calls to `seq-kv` that each read causes.
+fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool, Broken> {
+    let (reads, recording) = contention(stage)?;
+    let calls = calls(recording);
+    Ok(stage.nodes().zip(reads).all(|(node, client)| {
+        let Some((request, reply)) = recording.request(*client).zip(recording.reply(*client)) else {
+            return false;
+        };
+        let during =
+            calls.iter().filter(|call| call.node == node && (request.sent..reply.sent).contains(&call.at));
+        holds(&during.filter(|call| call.service == Service::SeqKv && call.succeeded()).collect::<Vec<_>>())
+    }))
+}
+
+/// True if each read changes the store before it reads from it.
+pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
+    every_read(stage, |calls| calls.iter().skip_while(|call| call.is("read")).any(|call| call.is("read")))
+}
+
+/// True if adds are swaps, and each read ends with a swap that changes the value.
+pub(super) fn swaps_for_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
+    let ends_with_change = |calls: &[&Call<'_>]| {
+        calls.last().is_some_and(|call| call.is("cas") && call.body["from"] != call.body["to"])
+    };
+    Ok(swaps_sum(stage)? && every_read(stage, ends_with_change)?)
+}

@@ -1,0 +1,140 @@
+//! Measures a node's named counters, each under the load and with the goals of one use case.
+
+use std::collections::BTreeSet;
+
+use quipu_harness::words::counted;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::stage::{Stage, calls};
+use super::subject::Broken;
+use crate::figures::{Table, median};
+
+/// The milliseconds between the last add and the reads.
+const QUIET: f64 = 8000.0;
+
+/// The key that stands for an effect that cannot be undone.
+const PRINTER: &str = "printer";
+
+/// The load on one counter, and its goals. Every add must be answered and counted in any case.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Trial {
+    name: String,
+    /// The latency of the network in milliseconds.
+    latency: f64,
+    /// The times of the adds, which go to each node in turn.
+    times: Vec<f64>,
+    /// True if no node can reach a store.
+    #[serde(default)]
+    without_stores: bool,
+    /// True if the adds must return the numbers from 1 on, each once.
+    #[serde(default)]
+    numbered: bool,
+    /// The limit on the median latency of an add.
+    median_ms: Option<f64>,
+    /// True if each add must write to [`PRINTER`] exactly once.
+    #[serde(default)]
+    prints_once: bool,
+}
+
+/// The outcome of a trial.
+struct Measured {
+    /// The latency of each add that was answered.
+    latencies: Vec<f64>,
+    /// The different numbers that adds have returned.
+    numbers: BTreeSet<u64>,
+    calls: usize,
+    prints: usize,
+    /// The result of the last read on each node.
+    reads: Vec<Option<u64>>,
+}
+
+/// Runs the trials. Returns the goals that they miss, and their measurements.
+pub(super) fn run(stage: &Stage<'_>, trials: &[Trial]) -> Result<(Vec<String>, Option<Table>), Broken> {
+    let mut table =
+        Table::new(["counter", "answered", "median add", "distinct numbers", "store calls", "prints"]);
+    let mut unmet = Vec::new();
+    for trial in trials {
+        let measured = trial.measure(stage)?;
+        unmet.extend(trial.missed_goals(&measured).iter().map(|goal| format!("`{}`: {goal}.", trial.name)));
+
+        let Measured { latencies, numbers, calls, prints, .. } = measured;
+        table.row([
+            trial.name.clone(),
+            format!("{} of {}", latencies.len(), trial.times.len()),
+            if latencies.is_empty() { "none".into() } else { format!("{:.0} ms", median(latencies)) },
+            numbers.len().to_string(),
+            calls.to_string(),
+            prints.to_string(),
+        ]);
+    }
+    Ok((unmet, (!trials.is_empty()).then_some(table)))
+}
+
+impl Trial {
+    fn measure(&self, stage: &Stage<'_>) -> Result<Measured, Broken> {
+        let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
+        let ((adds, reads), recording) = stage.play(stage.cluster(self.latency), |player| {
+            if self.without_stores {
+                stage.cut_stores(player);
+            }
+            let add = json!({ "type": "add", "counter": self.name, "delta": 1 });
+            let read = json!({ "type": "read", "counter": self.name });
+            let adds = self.times.iter().zip(stage.nodes().cycle());
+            let adds: Vec<_> = adds.map(|(at, node)| player.request(*at, node, add.clone())).collect();
+            let reads: Vec<_> =
+                stage.nodes().map(|node| player.request(read_at, node, read.clone())).collect();
+            player.run_until(read_at + 1000.0);
+            (adds, reads)
+        })?;
+
+        let answered: Vec<_> =
+            adds.into_iter().filter(|client| recording.answer(*client)["type"] == "add_ok").collect();
+        let latency =
+            |client: &u32| Some(recording.reply(*client)?.arrived? - recording.request(*client)?.sent);
+        let value = |client: &u32| recording.answer(*client)["value"].as_u64();
+        let calls = calls(&recording);
+        Ok(Measured {
+            latencies: answered.iter().filter_map(latency).collect(),
+            numbers: answered.iter().filter_map(value).collect(),
+            calls: calls.len(),
+            prints: calls
+                .iter()
+                .filter(|call| call.body["type"] == "write" && call.body["key"] == PRINTER)
+                .count(),
+            reads: reads.iter().map(value).collect(),
+        })
+    }
+
+    fn missed_goals(&self, measured: &Measured) -> Vec<String> {
+        let (adds, answered) = (self.times.len(), measured.latencies.len());
+        if answered < adds {
+            let circumstance = if self.without_stores { " while no node could reach a store" } else { "" };
+            return vec![format!("{answered} of {adds} adds were answered{circumstance}, and all must be")];
+        }
+
+        let mut missed = Vec::new();
+        if let Some((node, read)) =
+            measured.reads.iter().enumerate().find(|(_, read)| **read != Some(adds as u64))
+        {
+            let read = read.map_or_else(|| "no number".into(), |read| read.to_string());
+            missed.push(format!("after {adds} adds, a read on n{node} returned {read}"));
+        }
+        if self.numbered && !measured.numbers.iter().copied().eq(1..=adds as u64) {
+            let numbers = counted(measured.numbers.len(), "distinct number");
+            missed.push(format!(
+                "{adds} adds returned {numbers}, but each of 1 to {adds} must be returned once"
+            ));
+        }
+        let latency = median(measured.latencies.clone());
+        if let Some(limit) = self.median_ms.filter(|limit| latency > *limit) {
+            missed.push(format!("the median add took {latency:.0} ms, and the limit is {limit} ms"));
+        }
+        if self.prints_once && measured.prints != adds {
+            let times = counted(measured.prints, "time");
+            missed.push(format!("{adds} adds printed {times}, but each must print exactly once"));
+        }
+        missed
+    }
+}

@@ -1,0 +1,59 @@
+//! The updates that scenes send to the nodes of each workload, and their effect on reads.
+
+use quipu_harness::history::Workload;
+use serde_json::{Value as Json, json};
+
+use super::stage::{add, amount, amounts_in, contains};
+
+/// The update with this index. No two are equal.
+pub(super) fn update(workload: Workload, index: u16) -> Json {
+    with_number(workload, index, amount(index))
+}
+
+/// Like [`update`], with a small number that is easy to read.
+pub(super) fn small_update(workload: Workload, index: u16) -> Json {
+    with_number(workload, index, i64::from(index) + 2)
+}
+
+fn with_number(workload: Workload, index: u16, number: i64) -> Json {
+    match workload {
+        Workload::MvRegister => json!({ "type": "write", "value": number }),
+        Workload::Cart => json!({ "type": "add_item", "product": "milk", "quantity": number }),
+        Workload::OrSet => json!({ "type": "add", "element": index }),
+        Workload::Text => json!({ "type": "insert", "position": 0, "text": index.to_string() }),
+        _ => add(number),
+    }
+}
+
+/// A request that removes some of what the update with this index has added, if the workload has one.
+pub(super) fn removal(workload: Workload, index: u16) -> Option<Json> {
+    match workload {
+        Workload::PnCounter => Some(add(-1)),
+        Workload::Cart => Some(json!({ "type": "remove_item", "product": "milk" })),
+        Workload::OrSet => Some(json!({ "type": "remove", "element": index })),
+        _ => None,
+    }
+}
+
+/// The data in the reply to a read, in a form that is equal for equal states. Null if the read has failed.
+pub(super) fn shown(reply: &Json) -> Json {
+    let fields = ["value", "values", "lines"].map(|name| &reply[name]);
+    let data = fields.into_iter().find(|data| !data.is_null()).unwrap_or(&reply["text"]);
+    let mut data = if reply["type"] == "read_ok" { data.clone() } else { Json::Null };
+    if let Json::Array(items) = &mut data {
+        items.sort_by_cached_key(ToString::to_string);
+    }
+    data
+}
+
+/// True if the reply to a read includes the [`update`] with this index.
+pub(super) fn shows(workload: Workload, reply: &Json, index: u16) -> bool {
+    let (data, digits) = (shown(reply), index.to_string());
+    match (workload, &data) {
+        (Workload::OrSet, Json::Array(elements)) => {
+            elements.iter().any(|element| element.to_string().trim_matches('"') == digits)
+        }
+        (Workload::Text, Json::String(text)) => text.contains(&digits),
+        _ => amounts_in(&data).into_iter().any(|sum| contains(sum, amount(index))),
+    }
+}

@@ -1,0 +1,99 @@
+//! The result of grading a task, and its text for a terminal.
+
+use quipu_harness::words::counted;
+
+use super::deadline::Lateness;
+use super::runs::Failure;
+use crate::figures::Table;
+
+/// The result of grading a node.
+#[derive(Clone, Debug)]
+pub struct Grade {
+    /// The number of test runs with different seeds, including one that has failed.
+    pub runs: u64,
+    /// The number of scripted scenes.
+    pub scenes: u64,
+    /// The verdict.
+    pub verdict: Verdict,
+    /// The laws and goals that a node misses besides failing a test run.
+    pub unmet: Vec<String>,
+    /// The measurements, if the task has trials.
+    pub table: Option<Table>,
+}
+
+/// The verdict on a node. Code in sentences is in backticks.
+#[derive(Clone, Debug)]
+pub enum Verdict {
+    /// The node solves the task.
+    Solved {
+        /// The techniques that it was observed to use.
+        techniques: Vec<&'static str>,
+    },
+    /// The test runs pass, but the node misses these requirements.
+    Unmet(Vec<String>),
+    /// The node would solve the task with a later deadline.
+    TooSlow(Lateness),
+    /// A test run fails.
+    Wrong(Box<Failure>),
+    /// The node does not start, crashes, or cannot be simulated.
+    Broken(String),
+    /// The caller has ended the grading.
+    Interrupted,
+}
+
+impl Grade {
+    /// True if the node solves the task.
+    pub const fn is_solved(&self) -> bool {
+        matches!(self.verdict, Verdict::Solved { .. })
+    }
+
+    /// The grade as text for a terminal. The verdict comes last, where it stays visible.
+    pub fn lines(&self) -> Vec<String> {
+        let (runs, scenes) = (counted(self.runs, "run"), counted(self.scenes, "scripted scene"));
+        let table = self.table.iter().flat_map(table_lines).collect();
+        let (details, verdict) = match &self.verdict {
+            Verdict::Solved { .. } => (Vec::new(), format!("Solved: correct in {runs} and {scenes}.")),
+            Verdict::Unmet(reasons) => (
+                bullets(reasons),
+                format!("Not solved yet: {runs} found no wrong result, but the task asks for more."),
+            ),
+            Verdict::TooSlow(late) => {
+                (Vec::new(), format!("{} With more time, it passes {runs}.", late.sentence))
+            }
+            Verdict::Wrong(failure) => (failure_lines(failure), format!("Wrong: run {} fails.", self.runs)),
+            Verdict::Broken(error) => {
+                (error.lines().map(str::to_owned).collect(), "The node does not run.".into())
+            }
+            Verdict::Interrupted => (Vec::new(), format!("Interrupted after {runs}.")),
+        };
+        let paragraphs = [table, details, bullets(&self.unmet), vec![verdict]];
+        paragraphs.into_iter().filter(|lines| !lines.is_empty()).collect::<Vec<_>>().join(&String::new())
+    }
+}
+
+fn bullets(reasons: &[String]) -> Vec<String> {
+    reasons.iter().map(|reason| format!("- {reason}")).collect()
+}
+
+/// The story of a failure, with `>` at its wrong step, and the nodes' mistakes and last log lines.
+fn failure_lines(failure: &Failure) -> Vec<String> {
+    let mut lines = vec!["The shortest failing run that was found:".to_owned()];
+    for line in &failure.story {
+        let mark = if line.guilty { '>' } else { ' ' };
+        lines.push(format!("{mark} {:>8.1} ms  {}", line.at, line.text));
+    }
+    let is_from_node =
+        |line: &&String| line.starts_with("mistake") || line.contains("stderr") || line.starts_with("    ");
+    lines.extend(failure.summary.iter().filter(is_from_node).cloned());
+    lines
+}
+
+fn table_lines(table: &Table) -> Vec<String> {
+    let rows = || std::iter::once(&table.head).chain(&table.rows);
+    let width = |column: usize| rows().map(|row| row[column].len()).max().unwrap_or(0);
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().enumerate().map(|(column, cell)| format!("{cell:<0$}", width(column)));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows().map(line).collect()
+}
