@@ -78,7 +78,7 @@ fn several_tests_in_a_row_go_on_with_the_next_seed_and_stop_at_the_first_failure
     let folder = Folder::new();
     let ended = folder.quipu("test --time-limit 1 --test-count 3 --seed 40 --out runs");
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    let heads: Vec<_> = ended.stdout.lines().filter(|line| line.starts_with("chain under")).collect();
+    let heads: Vec<_> = ended.stdout.lines().filter(|line| line.starts_with("Test of `chain`")).collect();
     assert_eq!(heads.len(), 3, "{ended:?}");
     assert!(heads[2].ends_with("seed 42"));
     assert!(folder.path("runs/2/results.json").exists());
