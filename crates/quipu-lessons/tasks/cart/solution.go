@@ -5,9 +5,18 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
+// A Line adds to the quantity of a product, or sets it.
+type Line struct {
+	Product  string `json:"product"`
+	Quantity int    `json:"quantity"`
+	IsSet    bool   `json:"isSet"`
+}
+
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type     string
 	Product  string
@@ -16,42 +25,51 @@ type Event struct {
 	Seen     map[string]int
 }
 
-type Line struct {
-	Product  string
-	Quantity int
-	IsSet    bool
+var (
+	mutex sync.Mutex // Guards the variables below.
+	lines = map[string]Line{}
+	seen  = map[string]int{}
+)
+
+func main() {
+	Run(handle)
 }
 
-var lines, seen = map[string]Line{}, map[string]int{}
-
-func init() {
-	every(200*time.Millisecond, func() {
-		for _, peer := range peers {
-			send(peer, Body{"type": "merge", "lines": lines, "seen": seen})
-		}
-	})
-}
-
-func handle(event Event) (reply Body, err error) {
-	added, removed := []string{}, []string{}
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(200*time.Millisecond, "tell")
+	case "timer":
+		for _, peer := range cx.Peers {
+			cx.Send(peer, Body{"type": "merge", "lines": lines, "seen": seen})
+		}
+		cx.After(200*time.Millisecond, "tell")
 	case "merge":
 		merge(event.Lines, event.Seen)
-		return
+	case "add_item":
+		name := newName(cx.Me)
+		lines[name] = Line{Product: event.Product, Quantity: event.Quantity}
+		cx.Reply(Body{"type": "add_item_ok", "added": []string{name}, "removed": []string{}})
+	case "set_quantity":
+		removed := remove(event.Product)
+		name := newName(cx.Me)
+		lines[name] = Line{Product: event.Product, Quantity: event.Quantity, IsSet: true}
+		cx.Reply(Body{"type": "set_quantity_ok", "added": []string{name}, "removed": removed})
+	case "remove_item":
+		removed := remove(event.Product)
+		cx.Reply(Body{"type": "remove_item_ok", "added": []string{}, "removed": removed})
+	case "checkout":
+		removed := remove("")
+		cx.Reply(Body{"type": "checkout_ok", "added": []string{}, "removed": removed})
 	case "read":
-		return Body{"type": "read_ok", "lines": quantities()}, nil
-	case "set_quantity", "remove_item", "checkout":
-		removed = remove(event.Product)
+		cx.Reply(Body{"type": "read_ok", "lines": quantities()})
 	}
-	if event.Type == "add_item" || event.Type == "set_quantity" {
-		name := newName()
-		lines[name] = Line{event.Product, event.Quantity, event.Type == "set_quantity"}
-		added = append(added, name)
-	}
-	return Body{"type": event.Type + "_ok", "added": added, "removed": removed}, nil
+	return nil
 }
 
-// Removes the lines of a product, or all without a product. Returns their names.
+// remove removes the lines of a product, or all for "", and returns their names.
 func remove(product string) []string {
 	removed := []string{}
 	for name, line := range lines {
@@ -63,50 +81,48 @@ func remove(product string) []string {
 	return removed
 }
 
-// Returns the quantity of each product: its additions, and the largest of its settings.
+// quantities returns the quantity of each product: its additions, and the largest of its settings.
 func quantities() map[string]int {
-	sums, set := map[string]int{}, map[string]int{}
+	added, set := map[string]int{}, map[string]int{}
 	for _, line := range lines {
-		if !line.IsSet {
-			sums[line.Product] += line.Quantity
-		} else if line.Quantity >= set[line.Product] {
-			set[line.Product] = line.Quantity
+		if line.IsSet {
+			set[line.Product] = max(set[line.Product], line.Quantity)
+		} else {
+			added[line.Product] += line.Quantity
 		}
 	}
 	for product, quantity := range set {
-		sums[product] += quantity
+		added[product] += quantity
 	}
-	return sums
+	return added
 }
 
-// True if the node that sent `seen` has had the change, even if it was removed since.
+// covers reports whether the node that sent seen has had the change, even if it was removed since.
 func covers(seen map[string]int, name string) bool {
-	node, number, _ := strings.Cut(name, "-")
-	count, _ := strconv.Atoi(number)
-	return count <= seen[node]
+	node, digits, _ := strings.Cut(name, "-")
+	number, err := strconv.Atoi(digits)
+	return err == nil && number <= seen[node]
 }
 
-// Drops what the others have removed, and takes what is new here.
+// merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]Line, theirSeen map[string]int) {
 	for name := range lines {
 		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
 			delete(lines, name)
 		}
 	}
-	for name, line := range theirs {
+	for name, value := range theirs {
 		if !covers(seen, name) {
-			lines[name] = line
+			lines[name] = value
 		}
 	}
 	for node, count := range theirSeen {
-		if count > seen[node] {
-			seen[node] = count
-		}
+		seen[node] = max(seen[node], count)
 	}
 }
 
-// Returns a name that no other change has.
-func newName() string {
+// newName returns a name that no other change has.
+func newName(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

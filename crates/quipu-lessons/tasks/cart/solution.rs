@@ -1,147 +1,129 @@
-//! An OR-Set of lines. Needs the crate `quipu-maelstrom`.
+//! An OR-Set of lines.
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_maelstrom::{
-    Change, ChangeKind, Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value, serve,
-};
+use runtime::{Context, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-const ROUND: Duration = Duration::from_millis(200);
+const TICK: Duration = Duration::from_millis(200);
 
-type Name = Arc<str>;
-type Map = BTreeMap<Name, Value>;
+/// Adds to the quantity of a product, or sets it.
+#[derive(Deserialize, Serialize)]
+struct Line {
+    product: String,
+    quantity: u64,
+    is_set: bool,
+}
+
+/// The lines of a cart, by their names.
+type Lines = BTreeMap<String, Line>;
+
+/// The number of changes that have been seen of each node.
+type Seen = BTreeMap<String, u64>;
 
 #[derive(Default)]
-struct Cart {
-    lines: Map,
-    /// The newest number of each node.
-    seen: Map,
+struct State {
+    lines: Lines,
+    seen: Seen,
 }
 
-impl Cart {
-    fn answer(&mut self, cx: &Cx<'_>, request: Request) -> Reply {
-        match request {
-            Request::AddItem { product, quantity } => {
-                changed(ChangeKind::AddItem, vec![self.add(cx, line(&product, quantity, false))], vec![])
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Start,
+    Timer,
+    Merge { lines: Lines, seen: Seen },
+    AddItem { product: String, quantity: u64 },
+    SetQuantity { product: String, quantity: u64 },
+    RemoveItem { product: String },
+    Checkout,
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let mut state = cx.state();
+    match event {
+        Event::Start => cx.after(TICK, "tell"),
+        Event::Timer => {
+            for peer in cx.peers() {
+                cx.send(peer, json!({"type": "merge", "lines": state.lines, "seen": state.seen}));
             }
-            Request::SetQuantity { product, quantity } => {
-                let removed = self.remove(|_, line| is_of(line, &product));
-                changed(ChangeKind::SetQuantity, vec![self.add(cx, line(&product, quantity, true))], removed)
-            }
-            Request::RemoveItem(product) => {
-                changed(ChangeKind::RemoveItem, vec![], self.remove(|_, line| is_of(line, &product)))
-            }
-            Request::Checkout => changed(ChangeKind::Checkout, vec![], self.remove(|_, _| true)),
-            Request::Read => Reply::Lines(Arc::new(self.quantities())),
-            other => Reply::not_served(&other),
+            cx.after(TICK, "tell");
+        }
+        Event::Merge { lines, seen } => state.merge(lines, seen),
+        Event::AddItem { product, quantity } => {
+            let name = state.new_name(cx.me());
+            state.lines.insert(name.clone(), Line { product, quantity, is_set: false });
+            cx.reply(json!({"type": "add_item_ok", "added": [name], "removed": []}));
+        }
+        Event::SetQuantity { product, quantity } => {
+            let removed = remove(&mut state.lines, |line| line.product == product);
+            let name = state.new_name(cx.me());
+            state.lines.insert(name.clone(), Line { product, quantity, is_set: true });
+            cx.reply(json!({"type": "set_quantity_ok", "added": [name], "removed": removed}));
+        }
+        Event::RemoveItem { product } => {
+            let removed = remove(&mut state.lines, |line| line.product == product);
+            cx.reply(json!({"type": "remove_item_ok", "added": [], "removed": removed}));
+        }
+        Event::Checkout => {
+            let removed = remove(&mut state.lines, |_| true);
+            cx.reply(json!({"type": "checkout_ok", "added": [], "removed": removed}));
+        }
+        Event::Read => cx.reply(json!({"type": "read_ok", "lines": quantities(&state.lines)})),
+    }
+    Ok(())
+}
+
+/// Removes the entries that `is_chosen` selects, and returns their names.
+fn remove(entries: &mut Lines, is_chosen: impl Fn(&Line) -> bool) -> Vec<String> {
+    let names: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    entries.retain(|_, entry| !is_chosen(entry));
+    names
+}
+
+/// Returns the quantity of each product: its additions, and the largest of its settings.
+fn quantities(lines: &Lines) -> BTreeMap<&str, u64> {
+    let mut parts: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    for line in lines.values() {
+        let (added, set) = parts.entry(&line.product).or_default();
+        if line.is_set {
+            *set = line.quantity.max(*set);
+        } else {
+            *added += line.quantity;
         }
     }
+    parts.into_iter().map(|(product, (added, set))| (product, added + set)).collect()
+}
 
-    /// The quantity of each product: its additions, and the largest of its settings.
-    fn quantities(&self) -> BTreeMap<Name, u64> {
-        let (mut sums, mut set) = (BTreeMap::new(), BTreeMap::new());
-        for line in self.lines.values() {
-            let Some([Value::Text(product), Value::Int(quantity), Value::Bool(is_set)]) = line.as_list()
-            else {
-                continue;
-            };
-            let quantity = u64::try_from(*quantity).unwrap_or(0);
-            if *is_set {
-                let largest = set.entry(product.clone()).or_insert(0);
-                *largest = quantity.max(*largest);
-            } else {
-                *sums.entry(product.clone()).or_insert(0) += quantity;
-            }
-        }
-        for (product, quantity) in set {
-            *sums.entry(product).or_insert(0) += quantity;
-        }
-        sums
-    }
-
-    /// Removes what matches, and returns the names.
-    fn remove(&mut self, matches: impl Fn(&Name, &Value) -> bool) -> Vec<Name> {
-        let gone = self.lines.iter().filter(|(name, line)| matches(name, line));
-        let gone: Vec<Name> = gone.map(|(name, _)| name.clone()).collect();
-        self.lines.retain(|name, _| !gone.contains(name));
-        gone
-    }
-
-    /// Adds a value under a name that no other change has.
-    fn add(&mut self, cx: &Cx<'_>, line: Value) -> Name {
-        let number = count(&self.seen, cx.me().as_str()) + 1;
-        self.seen.insert(cx.me().to_text(), Value::Int(number));
-        let name: Name = format!("{}-{number}", cx.me()).into();
-        self.lines.insert(name.clone(), line);
-        name
-    }
-
+impl State {
     /// Drops what the others have removed, and takes what is new here.
-    fn merge(&mut self, theirs: &Map, seen: &Map) {
-        self.lines.retain(|name, _| theirs.contains_key(name) || !covers(seen, name));
-        let new = theirs.iter().filter(|(name, _)| !covers(&self.seen, name));
-        self.lines.extend(new.map(|(name, line)| (name.clone(), line.clone())));
-        for (node, number) in seen {
-            let mine = self.seen.entry(node.clone()).or_insert(Value::Int(0));
-            *mine = mine.clone().max(number.clone());
+    fn merge(&mut self, theirs: Lines, seen: Seen) {
+        self.lines.retain(|name, _| theirs.contains_key(name) || !covers(&seen, name));
+        self.lines.extend(theirs.into_iter().filter(|(name, _)| !covers(&self.seen, name)));
+        for (node, count) in seen {
+            let known = self.seen.entry(node).or_default();
+            *known = count.max(*known);
         }
+    }
+
+    /// Returns a name that no other change has.
+    fn new_name(&mut self, me: &str) -> String {
+        let count = self.seen.entry(me.to_owned()).or_default();
+        *count += 1;
+        format!("{me}-{count}")
     }
 }
 
-fn count(seen: &Map, node: &str) -> i128 {
-    seen.get(node).and_then(Value::as_int).unwrap_or(0)
-}
-
-/// True if the node that sent `seen` has had the change, even if it was removed since.
-fn covers(seen: &Map, name: &str) -> bool {
-    let (node, number) = name.split_once('-').unwrap_or_default();
-    number.parse().is_ok_and(|number: i128| number <= count(seen, node))
-}
-
-/// A line of the cart: the product, and its quantity as an addition or a setting.
-fn line(product: &Name, quantity: u64, is_set: bool) -> Value {
-    Value::List([Value::text(product.clone()), quantity.into(), Value::Bool(is_set)].into())
-}
-
-fn is_of(line: &Value, product: &str) -> bool {
-    line.as_list().and_then(|line| line[0].as_text()) == Some(product)
-}
-
-fn changed(kind: ChangeKind, added: Vec<Name>, removed: Vec<Name>) -> Reply {
-    Reply::Changed(Change { kind, added: added.into(), removed: removed.into() })
-}
-
-impl Node for Cart {
-    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        match event {
-            Event::Start { .. } => cx.set_timer(ROUND, Timer::Round(0)),
-            Event::Timer(timer) => {
-                let content = Value::List(
-                    [&self.lines, &self.seen].map(|map| Value::Map(Arc::new(map.clone()))).into(),
-                );
-                let peers: Vec<_> = cx.peers().cloned().collect();
-                for peer in peers {
-                    cx.send(&peer, PeerMessage::Custom { content: content.clone() });
-                }
-                cx.set_timer(ROUND, timer);
-            }
-            Event::Peer { message: PeerMessage::Custom { content: Value::List(parts) }, .. } => {
-                if let [Value::Map(lines), Value::Map(seen)] = &parts[..] {
-                    self.merge(lines, seen);
-                }
-            }
-            Event::Request { from, request } => {
-                let reply = self.answer(cx, request);
-                cx.reply(from, reply);
-            }
-            _ => {}
-        }
-    }
-}
-
-fn main() -> ExitCode {
-    serve(|_| Box::new(Cart::default()))
+/// Returns true if the node that sent `seen` has had the change, even if it was removed since.
+fn covers(seen: &Seen, name: &str) -> bool {
+    let Some((node, number)) = name.split_once('-') else { return false };
+    number.parse().is_ok_and(|number: u64| seen.get(node).is_some_and(|count| number <= *count))
 }

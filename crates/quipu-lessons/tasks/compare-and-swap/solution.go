@@ -1,33 +1,43 @@
 // A swap succeeds only if the sum has not changed since it was read.
 package main
 
-const store Store = "lin-kv"
+import "errors"
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type  string
 	Delta int
 }
 
-func handle(event Event) (reply Body, err error) {
-	switch event.Type {
-	case "add":
-		err = add(event.Delta)
-		reply = Body{"type": "add_ok"}
-	case "read":
-		sum := 0
-		err = store.Read("sum", &sum)
-		reply = Body{"type": "read_ok", "value": sum}
-	}
-	return
+func main() {
+	Run(handle)
 }
 
-func add(delta int) error {
+func handle(cx *Context, event Event) error {
+	store := cx.KV("lin-kv")
+	switch event.Type {
+	case "add":
+		if err := add(store, event.Delta); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "add_ok"})
+	case "read":
+		sum := 0
+		if err := store.Read("sum", &sum); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "read_ok", "value": sum})
+	}
+	return nil
+}
+
+func add(store Store, delta int) error {
 	for {
 		sum := 0
 		if err := store.Read("sum", &sum); err != nil {
 			return err
 		}
-		if err := store.Swap("sum", sum, sum+delta); err != Changed {
+		if err := store.CAS("sum", sum, sum+delta); !errors.Is(err, ErrPreconditionFailed) {
 			return err
 		}
 	}

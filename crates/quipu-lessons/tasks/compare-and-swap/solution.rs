@@ -1,30 +1,41 @@
-//! A swap succeeds only if the sum has not changed since it was read. Needs the crate `quipu-maelstrom`.
+//! A swap succeeds only if the sum has not changed since it was read.
 
-use std::process::ExitCode;
-use std::time::Duration;
+use runtime::{Context, Error, Result, Store};
+use serde::Deserialize;
+use serde_json::json;
 
-use quipu_maelstrom::{Call, Kv, KvClient, KvError, PerRequest, Reply, Request, Service, serve};
-
-async fn answer(call: Call, request: Request) -> Reply {
-    let store = KvClient::new(call.line, Service::LinKv, Duration::from_secs(1));
-    let outcome = match request {
-        Request::Add(delta) => add(&store, delta).await.map(|()| Reply::AddOk),
-        Request::Read => store.read_int_or("sum", 0).await.map(|sum| Reply::Counter(sum.into())),
-        other => return Reply::not_served(&other),
-    };
-    outcome.unwrap_or_else(Reply::from)
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Add { delta: i64 },
+    Read,
 }
 
-async fn add(store: &KvClient, delta: i64) -> Result<(), KvError> {
-    loop {
-        let sum = store.read_int_or("sum", 0).await?;
-        match store.compare_and_swap("sum", sum.into(), (sum + delta).into(), true).await {
-            Err(KvError::PreconditionFailed) => {}
-            other => return other,
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context, event: Event) -> Result {
+    let store = cx.kv("lin-kv");
+    match event {
+        Event::Add { delta } => {
+            add(&store, delta).await?;
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => {
+            let sum: i64 = store.read("sum").await?.unwrap_or(0);
+            cx.reply(json!({"type": "read_ok", "value": sum}));
         }
     }
+    Ok(())
 }
 
-fn main() -> ExitCode {
-    serve(|_| Box::new(PerRequest::new(answer)))
+async fn add(store: &Store, delta: i64) -> Result {
+    loop {
+        let sum: i64 = store.read("sum").await?.unwrap_or(0);
+        match store.cas("sum", sum, sum + delta).await {
+            Err(Error::PreconditionFailed) => continue,
+            result => return result,
+        }
+    }
 }

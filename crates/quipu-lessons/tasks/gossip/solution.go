@@ -2,56 +2,63 @@
 package main
 
 import (
-	"math/rand"
+	"sync"
 	"time"
 )
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type     string
 	Delta    int
 	Up, Down map[string]int
 }
 
-var up, down = map[string]int{}, map[string]int{}
+var (
+	mutex sync.Mutex // Guards the variables below.
+	up    = map[string]int{}
+	down  = map[string]int{}
+)
 
-func init() {
-	every(100*time.Millisecond, func() {
-		if len(peers) > 0 {
-			peer := peers[rand.Intn(len(peers))]
-			send(peer, Body{"type": "merge", "up": up, "down": down})
-		}
-	})
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(100*time.Millisecond, "tell")
+	case "timer":
+		peer := cx.Peers[int(cx.Random()*float64(len(cx.Peers)))]
+		cx.Send(peer, Body{"type": "merge", "up": up, "down": down})
+		cx.After(100*time.Millisecond, "tell")
 	case "merge":
 		merge(up, event.Up)
 		merge(down, event.Down)
 	case "add":
 		if event.Delta > 0 {
-			up[me] += event.Delta
+			up[cx.Me] += event.Delta
 		} else {
-			down[me] -= event.Delta
+			down[cx.Me] -= event.Delta
 		}
-		reply = Body{"type": "add_ok"}
+		cx.Reply(Body{"type": "add_ok"})
 	case "read":
-		reply = Body{"type": "read_ok", "value": sum(up) - sum(down)}
+		cx.Reply(Body{"type": "read_ok", "value": sum(up) - sum(down)})
 	}
-	return
+	return nil
 }
 
 func merge(mine, theirs map[string]int) {
 	for node, count := range theirs {
-		if count > mine[node] {
-			mine[node] = count
-		}
+		mine[node] = max(mine[node], count)
 	}
 }
 
-func sum(counts map[string]int) (sum int) {
+func sum(counts map[string]int) int {
+	total := 0
 	for _, count := range counts {
-		sum += count
+		total += count
 	}
-	return
+	return total
 }

@@ -1,79 +1,67 @@
-//! Each node sends all that it knows to a random peer. Needs the crate `quipu-maelstrom`.
+//! Each node sends all that it knows to a random peer.
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::time::Duration;
 
-use quipu_maelstrom::{Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value, serve};
+use runtime::{Context, Result};
+use serde::Deserialize;
+use serde_json::json;
 
-const ROUND: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(100);
 
-type Counts = BTreeMap<String, i128>;
+/// A total for each node, by its name.
+type Counts = BTreeMap<String, i64>;
 
 #[derive(Default)]
-struct Counter {
+struct State {
     up: Counts,
     down: Counts,
 }
 
-impl Counter {
-    fn tell(&self, cx: &mut Cx<'_>) {
-        let peers: Vec<_> = cx.peers().cloned().collect();
-        if let Some(peer) = cx.rng().pick(&peers) {
-            let content = Value::List([message(&self.up), message(&self.down)].into());
-            cx.send(peer, PeerMessage::Custom { content });
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Start,
+    Timer,
+    Merge { up: Counts, down: Counts },
+    Add { delta: i64 },
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let mut state = cx.state();
+    match event {
+        Event::Start => cx.after(TICK, "tell"),
+        Event::Timer => {
+            let peer = &cx.peers()[(cx.random() * cx.peers().len() as f64) as usize];
+            cx.send(peer, json!({"type": "merge", "up": state.up, "down": state.down}));
+            cx.after(TICK, "tell");
         }
-    }
-
-    fn answer(&mut self, cx: &Cx<'_>, request: Request) -> Reply {
-        match request {
-            Request::Add(delta) => {
-                let half = if delta > 0 { &mut self.up } else { &mut self.down };
-                *half.entry(cx.me().to_string()).or_default() += i128::from(delta.unsigned_abs());
-                Reply::AddOk
-            }
-            Request::Read => {
-                Reply::Counter(self.up.values().sum::<i128>() - self.down.values().sum::<i128>())
-            }
-            other => Reply::not_served(&other),
+        Event::Merge { up, down } => {
+            merge(&mut state.up, up);
+            merge(&mut state.down, down);
         }
-    }
-}
-
-impl Node for Counter {
-    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        match event {
-            Event::Start { .. } => cx.set_timer(ROUND, Timer::Round(0)),
-            Event::Timer(timer) => {
-                self.tell(cx);
-                cx.set_timer(ROUND, timer);
-            }
-            Event::Peer { message: PeerMessage::Custom { content: Value::List(halves) }, .. } => {
-                for (mine, theirs) in [&mut self.up, &mut self.down].into_iter().zip(halves.iter()) {
-                    merge(mine, theirs);
-                }
-            }
-            Event::Request { from, request } => {
-                let reply = self.answer(cx, request);
-                cx.reply(from, reply);
-            }
-            _ => {}
+        Event::Add { delta } => {
+            let half = if delta > 0 { &mut state.up } else { &mut state.down };
+            *half.entry(cx.me().to_owned()).or_default() += delta.abs();
+            cx.reply(json!({"type": "add_ok"}));
         }
+        Event::Read => cx.reply(json!({"type": "read_ok", "value": sum(&state.up) - sum(&state.down)})),
+    }
+    Ok(())
+}
+
+fn merge(mine: &mut Counts, theirs: Counts) {
+    for (node, count) in theirs {
+        let known = mine.entry(node).or_default();
+        *known = count.max(*known);
     }
 }
 
-fn message(counts: &Counts) -> Value {
-    Value::map(counts.iter().map(|(node, count)| (node.as_str(), Value::Int(*count))))
-}
-
-fn merge(mine: &mut Counts, theirs: &Value) {
-    let Value::Map(theirs) = theirs else { return };
-    for (node, count) in theirs.iter() {
-        let mine = mine.entry(node.to_string()).or_default();
-        *mine = (*mine).max(count.as_int().unwrap_or(0));
-    }
-}
-
-fn main() -> ExitCode {
-    serve(|_| Box::new(Counter::default()))
+fn sum(counts: &Counts) -> i64 {
+    counts.values().sum()
 }

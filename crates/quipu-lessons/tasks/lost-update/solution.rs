@@ -1,29 +1,33 @@
-//! The sum is in memory, and an add is one step. Needs the crate `quipu-maelstrom`.
+//! The sum is in memory, and an add is one step.
 
-use std::process::ExitCode;
-
-use quipu_maelstrom::{Cx, Event, Node, Reply, Request, serve};
+use runtime::{Context, Result};
+use serde::Deserialize;
+use serde_json::json;
 
 #[derive(Default)]
-struct Counter {
-    sum: i128,
+struct State {
+    sum: i64,
 }
 
-impl Node for Counter {
-    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        let Event::Request { from, request } = event else { return };
-        let reply = match request {
-            Request::Add(delta) => {
-                self.sum += i128::from(delta);
-                Reply::AddOk
-            }
-            Request::Read => Reply::Counter(self.sum),
-            other => Reply::not_served(&other),
-        };
-        cx.reply(from, reply);
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Add { delta: i64 },
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let mut state = cx.state();
+    match event {
+        Event::Add { delta } => {
+            state.sum += delta;
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => cx.reply(json!({"type": "read_ok", "value": state.sum})),
     }
-}
-
-fn main() -> ExitCode {
-    serve(|_| Box::new(Counter::default()))
+    Ok(())
 }

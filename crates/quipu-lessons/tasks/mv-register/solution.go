@@ -3,11 +3,14 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type    string
 	Value   any
@@ -16,60 +19,59 @@ type Event struct {
 	Seen    map[string]int
 }
 
-var values, seen = map[string]any{}, map[string]int{}
+var (
+	mutex  sync.Mutex // Guards the variables below.
+	values = map[string]any{}
+	seen   = map[string]int{}
+)
 
-func init() {
-	every(200*time.Millisecond, func() {
-		for _, peer := range peers {
-			send(peer, Body{"type": "merge", "values": values, "seen": seen})
-		}
-	})
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(200*time.Millisecond, "tell")
+	case "timer":
+		for _, peer := range cx.Peers {
+			cx.Send(peer, Body{"type": "merge", "values": values, "seen": seen})
+		}
+		cx.After(200*time.Millisecond, "tell")
 	case "merge":
 		merge(event.Values, event.Seen)
 	case "write":
-		removed := remove(event.Context)
-		name := newName()
+		// A write without a context replaces all values.
+		removed := []string{}
+		for name := range values {
+			if event.Context == nil || slices.Contains(event.Context, name) {
+				removed = append(removed, name)
+				delete(values, name)
+			}
+		}
+		name := newName(cx.Me)
 		values[name] = event.Value
-		reply = Body{"type": "write_ok", "added": []string{name}, "removed": removed}
+		cx.Reply(Body{"type": "write_ok", "added": []string{name}, "removed": removed})
 	case "read":
 		names, shown := []string{}, []any{}
 		for name, value := range values {
 			names, shown = append(names, name), append(shown, value)
 		}
-		reply = Body{"type": "read_ok", "values": shown, "context": names}
+		cx.Reply(Body{"type": "read_ok", "values": shown, "context": names})
 	}
-	return
+	return nil
 }
 
-// Removes the values that a client has read, or all without a context. Returns their names.
-func remove(context []string) []string {
-	if context == nil {
-		for name := range values {
-			context = append(context, name)
-		}
-	}
-	removed := []string{}
-	for _, name := range context {
-		if _, isHere := values[name]; isHere {
-			removed = append(removed, name)
-			delete(values, name)
-		}
-	}
-	return removed
-}
-
-// True if the node that sent `seen` has had the change, even if it was removed since.
+// covers reports whether the node that sent seen has had the change, even if it was removed since.
 func covers(seen map[string]int, name string) bool {
-	node, number, _ := strings.Cut(name, "-")
-	count, _ := strconv.Atoi(number)
-	return count <= seen[node]
+	node, digits, _ := strings.Cut(name, "-")
+	number, err := strconv.Atoi(digits)
+	return err == nil && number <= seen[node]
 }
 
-// Drops what the others have removed, and takes what is new here.
+// merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]any, theirSeen map[string]int) {
 	for name := range values {
 		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
@@ -82,14 +84,12 @@ func merge(theirs map[string]any, theirSeen map[string]int) {
 		}
 	}
 	for node, count := range theirSeen {
-		if count > seen[node] {
-			seen[node] = count
-		}
+		seen[node] = max(seen[node], count)
 	}
 }
 
-// Returns a name that no other change has.
-func newName() string {
+// newName returns a name that no other change has.
+func newName(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

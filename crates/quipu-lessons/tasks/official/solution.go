@@ -1,40 +1,51 @@
 // Every swap, even that of a read, changes the store.
 package main
 
-const store Store = "seq-kv"
+import "errors"
 
+// A Counter is the value in the store. Turn counts its swaps.
+type Counter struct {
+	Sum  int `json:"sum"`
+	Turn int `json:"turn"`
+}
+
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type  string
 	Delta int
 }
 
-type Counter struct {
-	Sum  int
-	Turn int
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	store := cx.KV("seq-kv")
 	switch event.Type {
 	case "add":
-		_, err = change(event.Delta)
-		reply = Body{"type": "add_ok"}
+		if _, err := change(store, event.Delta); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "add_ok"})
 	case "read":
-		var sum int
-		sum, err = change(0)
-		reply = Body{"type": "read_ok", "value": sum}
+		sum, err := change(store, 0)
+		if err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "read_ok", "value": sum})
 	}
-	return
+	return nil
 }
 
-// Adds to the sum, and returns it.
-func change(delta int) (int, error) {
+// change adds to the sum, and returns it.
+func change(store Store, delta int) (int, error) {
 	for {
 		var old Counter
 		if err := store.Read("counter", &old); err != nil {
 			return 0, err
 		}
 		next := Counter{Sum: old.Sum + delta, Turn: old.Turn + 1}
-		if err := store.Swap("counter", old, next); err != Changed {
+		if err := store.CAS("counter", old, next); !errors.Is(err, ErrPreconditionFailed) {
 			return next.Sum, err
 		}
 	}

@@ -1,40 +1,51 @@
-//! Every swap, even that of a read, changes the store. Needs the crate `quipu-maelstrom`.
+//! Every swap, even that of a read, changes the store.
 
-use std::process::ExitCode;
-use std::time::Duration;
+use runtime::{Context, Error, Result, Store};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use quipu_maelstrom::{Call, Kv, KvClient, KvError, PerRequest, Reply, Request, Value, serve};
+/// The value in the store. `turn` counts its swaps.
+#[derive(Default, Deserialize, Serialize)]
+struct Counter {
+    sum: i64,
+    turn: u64,
+}
 
-async fn answer(call: Call, request: Request) -> Reply {
-    let store = KvClient::seq_kv(call.line, Duration::from_secs(1));
-    let outcome = match request {
-        Request::Add(delta) => change(&store, delta).await.map(|_| Reply::AddOk),
-        Request::Read => change(&store, 0).await.map(Reply::Counter),
-        other => return Reply::not_served(&other),
-    };
-    outcome.unwrap_or_else(Reply::from)
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Add { delta: i64 },
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context, event: Event) -> Result {
+    let store = cx.kv("seq-kv");
+    match event {
+        Event::Add { delta } => {
+            change(&store, delta).await?;
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => {
+            let sum = change(&store, 0).await?;
+            cx.reply(json!({"type": "read_ok", "value": sum}));
+        }
+    }
+    Ok(())
 }
 
 /// Adds to the sum, and returns it.
-async fn change(store: &KvClient, delta: i64) -> Result<i128, KvError> {
+async fn change(store: &Store, delta: i64) -> Result<i64> {
     loop {
-        let old = match store.read("counter").await {
-            Err(KvError::KeyDoesNotExist) => counter(0, 0),
-            other => other?,
-        };
-        let field = |name| old.get(name).and_then(Value::as_int).unwrap_or(0);
-        let (sum, turn) = (field("sum") + i128::from(delta), field("turn") + 1);
-        match store.compare_and_swap("counter", old, counter(sum, turn), true).await {
-            Err(KvError::PreconditionFailed) => {}
-            other => return other.map(|()| sum),
+        let old: Counter = store.read("counter").await?.unwrap_or_default();
+        let next = Counter { sum: old.sum + delta, turn: old.turn + 1 };
+        match store.cas("counter", &old, &next).await {
+            Ok(()) => return Ok(next.sum),
+            Err(Error::PreconditionFailed) => continue,
+            Err(error) => return Err(error),
         }
     }
-}
-
-fn counter(sum: i128, turn: i128) -> Value {
-    Value::map([("sum", Value::Int(sum)), ("turn", Value::Int(turn))])
-}
-
-fn main() -> ExitCode {
-    serve(|_| Box::new(PerRequest::new(answer)))
 }

@@ -1,41 +1,55 @@
 // Each node raises only its own count. The counter is the sum.
 package main
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type   string
 	Delta  int
 	Counts map[string]int
 }
 
-var counts = map[string]int{}
+var (
+	mutex  sync.Mutex // Guards the variables below.
+	counts = map[string]int{}
+)
 
-func init() {
-	every(200*time.Millisecond, func() {
-		for _, peer := range peers {
-			send(peer, Body{"type": "merge", "counts": counts})
-		}
-	})
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(200*time.Millisecond, "tell")
+	case "timer":
+		for _, peer := range cx.Peers {
+			cx.Send(peer, Body{"type": "merge", "counts": counts})
+		}
+		cx.After(200*time.Millisecond, "tell")
 	case "merge":
 		for node, count := range event.Counts {
-			if count > counts[node] {
-				counts[node] = count
-			}
+			counts[node] = max(counts[node], count)
 		}
 	case "add":
-		counts[me] += event.Delta
-		reply = Body{"type": "add_ok"}
+		counts[cx.Me] += event.Delta
+		cx.Reply(Body{"type": "add_ok"})
 	case "read":
-		sum := 0
-		for _, count := range counts {
-			sum += count
-		}
-		reply = Body{"type": "read_ok", "value": sum}
+		cx.Reply(Body{"type": "read_ok", "value": sum(counts)})
 	}
-	return
+	return nil
+}
+
+func sum(counts map[string]int) int {
+	total := 0
+	for _, count := range counts {
+		total += count
+	}
+	return total
 }

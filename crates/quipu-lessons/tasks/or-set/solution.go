@@ -3,11 +3,14 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type    string
 	Element any
@@ -15,24 +18,33 @@ type Event struct {
 	Seen    map[string]int
 }
 
-var adds, seen = map[string]any{}, map[string]int{}
+var (
+	mutex sync.Mutex // Guards the variables below.
+	adds  = map[string]any{}
+	seen  = map[string]int{}
+)
 
-func init() {
-	every(200*time.Millisecond, func() {
-		for _, peer := range peers {
-			send(peer, Body{"type": "merge", "adds": adds, "seen": seen})
-		}
-	})
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(200*time.Millisecond, "tell")
+	case "timer":
+		for _, peer := range cx.Peers {
+			cx.Send(peer, Body{"type": "merge", "adds": adds, "seen": seen})
+		}
+		cx.After(200*time.Millisecond, "tell")
 	case "merge":
 		merge(event.Adds, event.Seen)
 	case "add":
-		name := newName()
+		name := newName(cx.Me)
 		adds[name] = event.Element
-		reply = Body{"type": "add_ok", "added": []string{name}, "removed": []string{}}
+		cx.Reply(Body{"type": "add_ok", "added": []string{name}, "removed": []string{}})
 	case "remove":
 		removed := []string{}
 		for name, element := range adds {
@@ -41,53 +53,50 @@ func handle(event Event) (reply Body, err error) {
 				delete(adds, name)
 			}
 		}
-		reply = Body{"type": "remove_ok", "added": []string{}, "removed": removed}
+		cx.Reply(Body{"type": "remove_ok", "added": []string{}, "removed": removed})
 	case "read":
-		reply = Body{"type": "read_ok", "value": elements()}
+		cx.Reply(Body{"type": "read_ok", "value": elements()})
 	}
-	return
+	return nil
 }
 
-// Returns each element once.
+// elements returns each element once.
 func elements() []any {
-	known, elements := map[any]bool{}, []any{}
+	unique := []any{}
 	for _, element := range adds {
-		if !known[element] {
-			known[element] = true
-			elements = append(elements, element)
+		if !slices.Contains(unique, element) {
+			unique = append(unique, element)
 		}
 	}
-	return elements
+	return unique
 }
 
-// True if the node that sent `seen` has had the change, even if it was removed since.
+// covers reports whether the node that sent seen has had the change, even if it was removed since.
 func covers(seen map[string]int, name string) bool {
-	node, number, _ := strings.Cut(name, "-")
-	count, _ := strconv.Atoi(number)
-	return count <= seen[node]
+	node, digits, _ := strings.Cut(name, "-")
+	number, err := strconv.Atoi(digits)
+	return err == nil && number <= seen[node]
 }
 
-// Drops what the others have removed, and takes what is new here.
+// merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]any, theirSeen map[string]int) {
 	for name := range adds {
 		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
 			delete(adds, name)
 		}
 	}
-	for name, element := range theirs {
+	for name, value := range theirs {
 		if !covers(seen, name) {
-			adds[name] = element
+			adds[name] = value
 		}
 	}
 	for node, count := range theirSeen {
-		if count > seen[node] {
-			seen[node] = count
-		}
+		seen[node] = max(seen[node], count)
 	}
 }
 
-// Returns a name that no other change has.
-func newName() string {
+// newName returns a name that no other change has.
+func newName(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

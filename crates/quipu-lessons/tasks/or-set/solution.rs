@@ -1,111 +1,98 @@
-//! An OR-Set: adds by name, and a summary of all names that the node has seen. Needs the crate `quipu-maelstrom`.
+//! An OR-Set: adds by name, and a summary of all names that the node has seen.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::process::ExitCode;
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use quipu_maelstrom::{
-    Change, ChangeKind, Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value, serve,
-};
+use runtime::{Context, Result};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-const ROUND: Duration = Duration::from_millis(200);
+const TICK: Duration = Duration::from_millis(200);
 
-type Name = Arc<str>;
-type Map = BTreeMap<Name, Value>;
+/// The element of each add, by the name of the add.
+type Adds = BTreeMap<String, Value>;
+
+/// The number of changes that have been seen of each node.
+type Seen = BTreeMap<String, u64>;
 
 #[derive(Default)]
-struct Set {
-    adds: Map,
-    /// The newest number of each node.
-    seen: Map,
+struct State {
+    adds: Adds,
+    seen: Seen,
 }
 
-impl Set {
-    fn answer(&mut self, cx: &Cx<'_>, request: Request) -> Reply {
-        match request {
-            Request::AddElement(element) => changed(ChangeKind::Add, vec![self.add(cx, element)], vec![]),
-            Request::RemoveElement(element) => {
-                changed(ChangeKind::Remove, vec![], self.remove(|_, added| *added == element))
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Start,
+    Timer,
+    Merge { adds: Adds, seen: Seen },
+    Add { element: Value },
+    Remove { element: Value },
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let mut state = cx.state();
+    match event {
+        Event::Start => cx.after(TICK, "tell"),
+        Event::Timer => {
+            for peer in cx.peers() {
+                cx.send(peer, json!({"type": "merge", "adds": state.adds, "seen": state.seen}));
             }
-            Request::Read => {
-                let elements: BTreeSet<Value> = self.adds.values().cloned().collect();
-                Reply::Elements(elements.into_iter().collect())
-            }
-            other => Reply::not_served(&other),
+            cx.after(TICK, "tell");
+        }
+        Event::Merge { adds, seen } => state.merge(adds, seen),
+        Event::Add { element } => {
+            let name = state.new_name(cx.me());
+            state.adds.insert(name.clone(), element);
+            cx.reply(json!({"type": "add_ok", "added": [name], "removed": []}));
+        }
+        Event::Remove { element } => {
+            let removed = remove(&mut state.adds, |added| *added == element);
+            cx.reply(json!({"type": "remove_ok", "added": [], "removed": removed}));
+        }
+        Event::Read => {
+            let elements: HashSet<&Value> = state.adds.values().collect();
+            cx.reply(json!({"type": "read_ok", "value": elements}));
         }
     }
+    Ok(())
+}
 
-    /// Removes what matches, and returns the names.
-    fn remove(&mut self, matches: impl Fn(&Name, &Value) -> bool) -> Vec<Name> {
-        let gone = self.adds.iter().filter(|(name, element)| matches(name, element));
-        let gone: Vec<Name> = gone.map(|(name, _)| name.clone()).collect();
-        self.adds.retain(|name, _| !gone.contains(name));
-        gone
-    }
+/// Removes the entries that `is_chosen` selects, and returns their names.
+fn remove(entries: &mut Adds, is_chosen: impl Fn(&Value) -> bool) -> Vec<String> {
+    let names: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    entries.retain(|_, entry| !is_chosen(entry));
+    names
+}
 
-    /// Adds a value under a name that no other change has.
-    fn add(&mut self, cx: &Cx<'_>, element: Value) -> Name {
-        let number = count(&self.seen, cx.me().as_str()) + 1;
-        self.seen.insert(cx.me().to_text(), Value::Int(number));
-        let name: Name = format!("{}-{number}", cx.me()).into();
-        self.adds.insert(name.clone(), element);
-        name
-    }
-
+impl State {
     /// Drops what the others have removed, and takes what is new here.
-    fn merge(&mut self, theirs: &Map, seen: &Map) {
-        self.adds.retain(|name, _| theirs.contains_key(name) || !covers(seen, name));
-        let new = theirs.iter().filter(|(name, _)| !covers(&self.seen, name));
-        self.adds.extend(new.map(|(name, element)| (name.clone(), element.clone())));
-        for (node, number) in seen {
-            let mine = self.seen.entry(node.clone()).or_insert(Value::Int(0));
-            *mine = mine.clone().max(number.clone());
+    fn merge(&mut self, theirs: Adds, seen: Seen) {
+        self.adds.retain(|name, _| theirs.contains_key(name) || !covers(&seen, name));
+        self.adds.extend(theirs.into_iter().filter(|(name, _)| !covers(&self.seen, name)));
+        for (node, count) in seen {
+            let known = self.seen.entry(node).or_default();
+            *known = count.max(*known);
         }
+    }
+
+    /// Returns a name that no other change has.
+    fn new_name(&mut self, me: &str) -> String {
+        let count = self.seen.entry(me.to_owned()).or_default();
+        *count += 1;
+        format!("{me}-{count}")
     }
 }
 
-fn count(seen: &Map, node: &str) -> i128 {
-    seen.get(node).and_then(Value::as_int).unwrap_or(0)
-}
-
-/// True if the node that sent `seen` has had the change, even if it was removed since.
-fn covers(seen: &Map, name: &str) -> bool {
-    let (node, number) = name.split_once('-').unwrap_or_default();
-    number.parse().is_ok_and(|number: i128| number <= count(seen, node))
-}
-
-fn changed(kind: ChangeKind, added: Vec<Name>, removed: Vec<Name>) -> Reply {
-    Reply::Changed(Change { kind, added: added.into(), removed: removed.into() })
-}
-
-impl Node for Set {
-    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        match event {
-            Event::Start { .. } => cx.set_timer(ROUND, Timer::Round(0)),
-            Event::Timer(timer) => {
-                let content =
-                    Value::List([&self.adds, &self.seen].map(|map| Value::Map(Arc::new(map.clone()))).into());
-                let peers: Vec<_> = cx.peers().cloned().collect();
-                for peer in peers {
-                    cx.send(&peer, PeerMessage::Custom { content: content.clone() });
-                }
-                cx.set_timer(ROUND, timer);
-            }
-            Event::Peer { message: PeerMessage::Custom { content: Value::List(parts) }, .. } => {
-                if let [Value::Map(adds), Value::Map(seen)] = &parts[..] {
-                    self.merge(adds, seen);
-                }
-            }
-            Event::Request { from, request } => {
-                let reply = self.answer(cx, request);
-                cx.reply(from, reply);
-            }
-            _ => {}
-        }
-    }
-}
-
-fn main() -> ExitCode {
-    serve(|_| Box::new(Set::default()))
+/// Returns true if the node that sent `seen` has had the change, even if it was removed since.
+fn covers(seen: &Seen, name: &str) -> bool {
+    let Some((node, number)) = name.split_once('-') else { return false };
+    number.parse().is_ok_and(|number: u64| seen.get(node).is_some_and(|count| number <= *count))
 }

@@ -1,45 +1,52 @@
 // A write of a new value before each read makes the read current.
 package main
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+)
 
-const store Store = "seq-kv"
-
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type  string
 	Delta int
 }
 
-var reads int
+var reads atomic.Int64
 
-func handle(event Event) (reply Body, err error) {
+func main() {
+	Run(handle)
+}
+
+func handle(cx *Context, event Event) error {
+	store := cx.KV("seq-kv")
 	switch event.Type {
 	case "add":
-		err = add(event.Delta)
-		reply = Body{"type": "add_ok"}
+		if err := add(store, event.Delta); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "add_ok"})
 	case "read":
+		if err := store.Write("fresh", fmt.Sprint(cx.Me, " ", reads.Add(1))); err != nil {
+			return err
+		}
 		sum := 0
-		err = readCurrent("sum", &sum)
-		reply = Body{"type": "read_ok", "value": sum}
+		if err := store.Read("sum", &sum); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "read_ok", "value": sum})
 	}
-	return
+	return nil
 }
 
-func readCurrent(key string, value any) error {
-	reads++
-	if err := store.Write("fresh", fmt.Sprint(me, " ", reads)); err != nil {
-		return err
-	}
-	return store.Read(key, value)
-}
-
-func add(delta int) error {
+func add(store Store, delta int) error {
 	for {
 		sum := 0
 		if err := store.Read("sum", &sum); err != nil {
 			return err
 		}
-		if err := store.Swap("sum", sum, sum+delta); err != Changed {
+		if err := store.CAS("sum", sum, sum+delta); !errors.Is(err, ErrPreconditionFailed) {
 			return err
 		}
 	}

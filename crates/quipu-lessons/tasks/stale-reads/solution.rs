@@ -1,37 +1,49 @@
-//! A write of a new value before each read makes the read current. Needs the crate `quipu-maelstrom`.
+//! A write of a new value before each read makes the read current.
 
-use std::process::ExitCode;
-use std::time::Duration;
+use runtime::{Context, Error, Result, Store};
+use serde::Deserialize;
+use serde_json::json;
 
-use quipu_maelstrom::{Call, Kv, KvClient, KvError, PerRequest, Reply, Request, serve};
-
-async fn answer(call: Call, request: Request) -> Reply {
-    // 64 random bits are a new value.
-    let fresh = call.line.random_below(u64::MAX);
-    let store = KvClient::seq_kv(call.line, Duration::from_secs(1));
-    let outcome = match request {
-        Request::Add(delta) => add(&store, delta).await.map(|()| Reply::AddOk),
-        Request::Read => read(&store, fresh).await.map(|sum| Reply::Counter(sum.into())),
-        other => return Reply::not_served(&other),
-    };
-    outcome.unwrap_or_else(Reply::from)
+#[derive(Default)]
+struct State {
+    reads: u64,
 }
 
-async fn read(store: &KvClient, fresh: u64) -> Result<i64, KvError> {
-    store.write("fresh", fresh.into()).await?;
-    store.read_int_or("sum", 0).await
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Add { delta: i64 },
+    Read,
 }
 
-async fn add(store: &KvClient, delta: i64) -> Result<(), KvError> {
-    loop {
-        let sum = store.read_int_or("sum", 0).await?;
-        match store.compare_and_swap("sum", sum.into(), (sum + delta).into(), true).await {
-            Err(KvError::PreconditionFailed) => {}
-            other => return other,
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let store = cx.kv("seq-kv");
+    match event {
+        Event::Add { delta } => {
+            add(&store, delta).await?;
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => {
+            cx.state().reads += 1;
+            let fresh = format!("{} {}", cx.me(), cx.state().reads);
+            store.write("fresh", fresh).await?;
+            let sum: i64 = store.read("sum").await?.unwrap_or(0);
+            cx.reply(json!({"type": "read_ok", "value": sum}));
         }
     }
+    Ok(())
 }
 
-fn main() -> ExitCode {
-    serve(|_| Box::new(PerRequest::new(answer)))
+async fn add(store: &Store, delta: i64) -> Result {
+    loop {
+        let sum: i64 = store.read("sum").await?.unwrap_or(0);
+        match store.cas("sum", sum, sum + delta).await {
+            Err(Error::PreconditionFailed) => continue,
+            result => return result,
+        }
+    }
 }

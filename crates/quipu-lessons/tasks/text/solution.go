@@ -3,95 +3,124 @@ package main
 
 import (
 	"fmt"
-	"sort"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
+// A Letter names the letter before it, or "" at the start. It stays as a tombstone after its deletion.
+type Letter struct {
+	Text    string `json:"text"`
+	After   string `json:"after"`
+	Deleted bool   `json:"deleted"`
+}
+
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type     string
 	Position int
-	Text     string
 	Length   int
-	Letters  map[string]Letter
-	Deleted  map[string]bool
+	Text     string
+	Letters  map[string]*Letter
 	Newest   int
 }
 
-type Letter struct {
-	Text  string
-	After string
-}
-
 var (
-	letters = map[string]Letter{}
-	deleted = map[string]bool{}
+	mutex   sync.Mutex // Guards the variables below.
+	letters = map[string]*Letter{}
 	newest  int
-	beyond  = Body{"type": "error", "code": 22, "text": "beyond the end of the text"}
 )
 
-func init() {
-	every(200*time.Millisecond, func() {
-		for _, peer := range peers {
-			send(peer, Body{"type": "merge", "letters": letters, "deleted": deleted, "newest": newest})
-		}
-	})
+func main() {
+	Run(handle)
 }
 
-func handle(event Event) (reply Body, err error) {
-	shown := inOrder()
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
-	case "merge":
-		merge(event)
-	case "insert":
-		if event.Position > len(shown) {
-			return beyond, nil
+	case "start":
+		cx.After(200*time.Millisecond, "tell")
+	case "timer":
+		for _, peer := range cx.Peers {
+			cx.Send(peer, Body{"type": "merge", "letters": letters, "newest": newest})
 		}
-		reply = Body{"type": "insert_ok", "after": nil, "before": nil}
+		cx.After(200*time.Millisecond, "tell")
+	case "merge":
+		for name, letter := range event.Letters {
+			if letters[name] == nil || letter.Deleted {
+				letters[name] = letter
+			}
+		}
+		newest = max(newest, event.Newest)
+	case "insert":
+		shown := inOrder()
+		if event.Position > len(shown) {
+			cx.Reply(beyond)
+			break
+		}
 		last := ""
 		if event.Position > 0 {
 			last = shown[event.Position-1]
-			reply["after"] = letters[last].Text
 		}
-		if event.Position < len(shown) {
-			reply["before"] = letters[shown[event.Position]].Text
-		}
-		insert(event.Text, last)
+		insert(cx.Me, event.Text, last)
+		after, before := letterAt(shown, event.Position-1), letterAt(shown, event.Position)
+		cx.Reply(Body{"type": "insert_ok", "after": after, "before": before})
 	case "delete":
-		end := event.Position + event.Length
+		shown, end := inOrder(), event.Position+event.Length
 		if end > len(shown) {
-			return beyond, nil
+			cx.Reply(beyond)
+			break
 		}
 		for _, name := range shown[event.Position:end] {
-			deleted[name] = true
+			letters[name].Deleted = true
 		}
-		reply = Body{"type": "delete_ok", "text": textOf(shown[event.Position:end])}
+		cx.Reply(Body{"type": "delete_ok", "text": textOf(shown[event.Position:end])})
 	case "read":
-		reply = Body{"type": "read_ok", "text": textOf(shown)}
+		cx.Reply(Body{"type": "read_ok", "text": textOf(inOrder())})
 	}
-	return
+	return nil
 }
 
-func merge(event Event) {
-	for name, letter := range event.Letters {
-		letters[name] = letter
-	}
-	for name := range event.Deleted {
-		deleted[name] = true
-	}
-	if event.Newest > newest {
-		newest = event.Newest
-	}
-}
+var beyond = Body{"type": "error", "code": 22, "text": "beyond the end of the text"}
 
-func insert(text, after string) {
+func insert(me, text, after string) {
 	for _, letter := range text {
 		newest++
-		// The order of the names is their age.
+		// With leading zeros, names sort by age.
 		name := fmt.Sprintf("%09d-%s", newest, me)
-		letters[name] = Letter{string(letter), after}
+		letters[name] = &Letter{Text: string(letter), After: after}
 		after = name
 	}
+}
+
+// inOrder returns the names of the visible letters. Of several letters after the same one, the newest comes first.
+func inOrder() []string {
+	after := map[string][]string{}
+	for name, letter := range letters {
+		after[letter.After] = append(after[letter.After], name)
+	}
+	for _, names := range after {
+		slices.Sort(names)
+	}
+	var shown []string
+	for open := after[""]; len(open) > 0; {
+		name := open[len(open)-1]
+		if !letters[name].Deleted {
+			shown = append(shown, name)
+		}
+		open = append(open[:len(open)-1], after[name]...)
+	}
+	return shown
+}
+
+// letterAt returns a letter as a string, or nil outside the text.
+func letterAt(shown []string, position int) any {
+	if position < 0 || position >= len(shown) {
+		return nil
+	}
+	return letters[shown[position]].Text
 }
 
 func textOf(names []string) string {
@@ -100,25 +129,4 @@ func textOf(names []string) string {
 		text.WriteString(letters[name].Text)
 	}
 	return text.String()
-}
-
-// Returns the names of the visible letters. Of several letters after the same one, the newest comes first.
-func inOrder() (shown []string) {
-	after := map[string][]string{}
-	for name, letter := range letters {
-		after[letter.After] = append(after[letter.After], name)
-	}
-	var walk func(string)
-	walk = func(last string) {
-		names := after[last]
-		sort.Sort(sort.Reverse(sort.StringSlice(names)))
-		for _, name := range names {
-			if !deleted[name] {
-				shown = append(shown, name)
-			}
-			walk(name)
-		}
-	}
-	walk("")
-	return
 }

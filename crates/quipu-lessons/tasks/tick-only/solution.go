@@ -1,44 +1,60 @@
 // Each change is sent at once. The tick repeats what was lost.
 package main
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
+// An Event has the fields of all events that the node handles.
 type Event struct {
 	Type   string
 	Delta  int
 	Counts map[string]int
 }
 
-var counts = map[string]int{}
+var (
+	mutex  sync.Mutex // Guards the variables below.
+	counts = map[string]int{}
+)
 
-func init() {
-	every(10*time.Second, tell)
+func main() {
+	Run(handle)
 }
 
-func tell() {
-	for _, peer := range peers {
-		send(peer, Body{"type": "merge", "counts": counts})
-	}
-}
-
-func handle(event Event) (reply Body, err error) {
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
 	switch event.Type {
+	case "start":
+		cx.After(10*time.Second, "tell")
+	case "timer":
+		tell(cx)
+		cx.After(10*time.Second, "tell")
 	case "merge":
 		for node, count := range event.Counts {
-			if count > counts[node] {
-				counts[node] = count
-			}
+			counts[node] = max(counts[node], count)
 		}
 	case "add":
-		counts[me] += event.Delta
-		tell()
-		reply = Body{"type": "add_ok"}
+		counts[cx.Me] += event.Delta
+		tell(cx)
+		cx.Reply(Body{"type": "add_ok"})
 	case "read":
-		sum := 0
-		for _, count := range counts {
-			sum += count
-		}
-		reply = Body{"type": "read_ok", "value": sum}
+		cx.Reply(Body{"type": "read_ok", "value": sum(counts)})
 	}
-	return
+	return nil
+}
+
+func tell(cx *Context) {
+	for _, peer := range cx.Peers {
+		cx.Send(peer, Body{"type": "merge", "counts": counts})
+	}
+}
+
+func sum(counts map[string]int) int {
+	total := 0
+	for _, count := range counts {
+		total += count
+	}
+	return total
 }

@@ -1,64 +1,68 @@
-//! Each change is sent at once. The tick repeats what was lost. Needs the crate `quipu-maelstrom`.
+//! Each change is sent at once. The tick repeats what was lost.
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::time::Duration;
 
-use quipu_maelstrom::{Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value, serve};
+use runtime::{Context, Result};
+use serde::Deserialize;
+use serde_json::json;
 
-const ROUND: Duration = Duration::from_secs(10);
+const TICK: Duration = Duration::from_secs(10);
+
+/// The sum of the adds of each node, by its name.
+type Counts = BTreeMap<String, i64>;
 
 #[derive(Default)]
-struct Counter {
-    counts: BTreeMap<String, i128>,
+struct State {
+    counts: Counts,
 }
 
-impl Counter {
-    fn tell(&self, cx: &mut Cx<'_>) {
-        let counts = self.counts.iter().map(|(node, count)| (node.as_str(), Value::Int(*count)));
-        let content = Value::map(counts);
-        let peers: Vec<_> = cx.peers().cloned().collect();
-        for peer in peers {
-            cx.send(&peer, PeerMessage::Custom { content: content.clone() });
-        }
-    }
-
-    fn answer(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
-        match request {
-            Request::Add(delta) => {
-                *self.counts.entry(cx.me().to_string()).or_default() += i128::from(delta);
-                self.tell(cx);
-                Reply::AddOk
-            }
-            Request::Read => Reply::Counter(self.counts.values().sum()),
-            other => Reply::not_served(&other),
-        }
-    }
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Start,
+    Timer,
+    Merge { counts: Counts },
+    Add { delta: i64 },
+    Read,
 }
 
-impl Node for Counter {
-    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        match event {
-            Event::Start { .. } => cx.set_timer(ROUND, Timer::Round(0)),
-            Event::Timer(timer) => {
-                self.tell(cx);
-                cx.set_timer(ROUND, timer);
-            }
-            Event::Peer { message: PeerMessage::Custom { content: Value::Map(counts) }, .. } => {
-                for (node, count) in counts.iter() {
-                    let mine = self.counts.entry(node.to_string()).or_default();
-                    *mine = (*mine).max(count.as_int().unwrap_or(0));
-                }
-            }
-            Event::Request { from, request } => {
-                let reply = self.answer(cx, request);
-                cx.reply(from, reply);
-            }
-            _ => {}
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context<State>, event: Event) -> Result {
+    let mut state = cx.state();
+    match event {
+        Event::Start => cx.after(TICK, "tell"),
+        Event::Timer => {
+            tell(&cx, &state.counts);
+            cx.after(TICK, "tell");
         }
+        Event::Merge { counts } => merge(&mut state.counts, counts),
+        Event::Add { delta } => {
+            *state.counts.entry(cx.me().to_owned()).or_default() += delta;
+            tell(&cx, &state.counts);
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => cx.reply(json!({"type": "read_ok", "value": sum(&state.counts)})),
+    }
+    Ok(())
+}
+
+fn tell(cx: &Context<State>, counts: &Counts) {
+    for peer in cx.peers() {
+        cx.send(peer, json!({"type": "merge", "counts": counts}));
     }
 }
 
-fn main() -> ExitCode {
-    serve(|_| Box::new(Counter::default()))
+fn merge(mine: &mut Counts, theirs: Counts) {
+    for (node, count) in theirs {
+        let known = mine.entry(node).or_default();
+        *known = count.max(*known);
+    }
+}
+
+fn sum(counts: &Counts) -> i64 {
+    counts.values().sum()
 }

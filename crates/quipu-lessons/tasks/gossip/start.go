@@ -1,0 +1,69 @@
+// Each node sends its own two counts to the next node.
+package main
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// An Event has the fields of all events that the node handles.
+type Event struct {
+	Type     string
+	Delta    int
+	Up, Down map[string]int
+}
+
+var (
+	mutex sync.Mutex // Guards the variables below.
+	up    = map[string]int{}
+	down  = map[string]int{}
+)
+
+func main() {
+	Run(handle)
+}
+
+func handle(cx *Context, event Event) error {
+	mutex.Lock()
+	defer mutex.Unlock()
+	switch event.Type {
+	case "start":
+		cx.After(100*time.Millisecond, "tell")
+	case "timer":
+		next := cx.Nodes[(slices.Index(cx.Nodes, cx.Me)+1)%len(cx.Nodes)]
+		cx.Send(next, Body{
+			"type": "merge",
+			"up":   map[string]int{cx.Me: up[cx.Me]},
+			"down": map[string]int{cx.Me: down[cx.Me]},
+		})
+		cx.After(100*time.Millisecond, "tell")
+	case "merge":
+		merge(up, event.Up)
+		merge(down, event.Down)
+	case "add":
+		if event.Delta > 0 {
+			up[cx.Me] += event.Delta
+		} else {
+			down[cx.Me] -= event.Delta
+		}
+		cx.Reply(Body{"type": "add_ok"})
+	case "read":
+		cx.Reply(Body{"type": "read_ok", "value": sum(up) - sum(down)})
+	}
+	return nil
+}
+
+func merge(mine, theirs map[string]int) {
+	for node, count := range theirs {
+		mine[node] = max(mine[node], count)
+	}
+}
+
+func sum(counts map[string]int) int {
+	total := 0
+	for _, count := range counts {
+		total += count
+	}
+	return total
+}

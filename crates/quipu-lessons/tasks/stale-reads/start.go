@@ -1,0 +1,45 @@
+// Adds are correct. Reads may be old.
+package main
+
+import "errors"
+
+// An Event has the fields of all events that the node handles.
+type Event struct {
+	Type  string
+	Delta int
+}
+
+func main() {
+	Run(handle)
+}
+
+func handle(cx *Context, event Event) error {
+	store := cx.KV("seq-kv")
+	switch event.Type {
+	case "add":
+		if err := add(store, event.Delta); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "add_ok"})
+	case "read":
+		sum := 0
+		if err := store.Read("sum", &sum); err != nil {
+			return err
+		}
+		cx.Reply(Body{"type": "read_ok", "value": sum})
+	}
+	return nil
+}
+
+// Complete. The next task is about this loop.
+func add(store Store, delta int) error {
+	for {
+		sum := 0
+		if err := store.Read("sum", &sum); err != nil {
+			return err
+		}
+		if err := store.CAS("sum", sum, sum+delta); !errors.Is(err, ErrPreconditionFailed) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//! Adds are correct. Reads may be old.
+
+use runtime::{Context, Error, Result, Store};
+use serde::Deserialize;
+use serde_json::json;
+
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Add { delta: i64 },
+    Read,
+}
+
+fn main() {
+    runtime::run(handle);
+}
+
+async fn handle(cx: Context, event: Event) -> Result {
+    let store = cx.kv("seq-kv");
+    match event {
+        Event::Add { delta } => {
+            add(&store, delta).await?;
+            cx.reply(json!({"type": "add_ok"}));
+        }
+        Event::Read => {
+            let sum: i64 = store.read("sum").await?.unwrap_or(0);
+            cx.reply(json!({"type": "read_ok", "value": sum}));
+        }
+    }
+    Ok(())
+}
+
+/// Complete. The next task is about this loop.
+async fn add(store: &Store, delta: i64) -> Result {
+    loop {
+        let sum: i64 = store.read("sum").await?.unwrap_or(0);
+        match store.cas("sum", sum, sum + delta).await {
+            Err(Error::PreconditionFailed) => continue,
+            result => return result,
+        }
+    }
+}
