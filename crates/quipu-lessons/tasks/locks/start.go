@@ -117,7 +117,11 @@ func handle(cx *Context, event Event) error {
 		if err != nil {
 			return err
 		}
-		cx.Reply(Body{"type": "add_ok", "value": total})
+		reply := Body{"type": "add_ok"}
+		if event.Counter != "" {
+			reply["value"] = total
+		}
+		cx.Reply(reply)
 	case "read":
 		total := 0
 		if approach == "crdt" {

@@ -120,7 +120,10 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
                 Approach::Optimistic => add_optimistically(&cx, counter, delta).await?,
                 Approach::Crdt => add_to_crdt(&cx, counter, delta).await?,
             };
-            cx.reply(json!({"type": "add_ok", "value": total}));
+            match counter {
+                "sum" => cx.reply(json!({"type": "add_ok"})),
+                _ => cx.reply(json!({"type": "add_ok", "value": total})),
+            }
         }
         Event::Read { counter } => {
             let counter = counter.as_deref().unwrap_or("sum");
