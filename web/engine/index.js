@@ -39,38 +39,49 @@ class Engine {
     return this.#pool.run("cluster", program, setup);
   }
 
-  /** Runs many seeds, and shrinks the first failure. `first` is what `test` returns for that seed. */
+  /**
+   * Runs many seeds, and shrinks the first failure. `first` is what `test` returns for that seed. `late` equals `failed`
+   * if the node is only too slow. Otherwise the failure is one that more time does not repair.
+   */
   async explore(program, options, seeds, onProgress = () => {}) {
     const first = options.seed ?? 0;
-    const total = { done: 0, failed: 0, firstFailure: null, problem: null };
+    const total = { done: 0, failed: 0, late: 0, firstFailure: null, firstWrong: null, problem: null };
     const jobs = Array.from({ length: Math.ceil(seeds / SEEDS_PER_JOB) }, (_, job) => first + job * SEEDS_PER_JOB);
     const runJob = async () => {
       while (jobs.length > 0 && !total.problem) {
         const from = jobs.shift();
         const count = Math.min(SEEDS_PER_JOB, first + seeds - from);
-        const part = await this.#pool.run("explore", program, { ...options, seed: from }, count);
+        const part = await this.#pool.run("explore", program, { ...options, seed: from }, count, total.firstWrong === null);
         total.done += part.done;
         total.failed += part.failed;
+        total.late += part.late;
         total.problem ??= part.problem;
-        if (part.firstFailure !== null) total.firstFailure = Math.min(total.firstFailure ?? Infinity, part.firstFailure);
+        for (const name of ["firstFailure", "firstWrong"]) {
+          if (part[name] !== null) total[name] = Math.min(total[name] ?? Infinity, part[name]);
+        }
         if (!total.problem) onProgress(progress(total));
       }
     };
     await Promise.all(Array.from({ length: this.#pool.size }, runJob));
-    const seed = total.firstFailure;
+    const seed = total.firstWrong ?? total.firstFailure;
     const explain = (call) => (seed === null || total.problem ? null : this.#pool.run(call, program, { ...options, seed }));
     const [report, shortest] = await Promise.all([explain("test"), explain("shrink")]);
     return { ...progress(total), firstFailure: seed, first: report, shortest, problem: total.problem };
   }
 
-  /** Tries the three laws on the program's function `merge`. Returns the broken ones; see `laws.js`. Null without such a function. */
-  laws(program, domain) {
-    return this.#pool.run("laws", program, domain);
+  /** Checks the requirements of a task on a program that has passed its runs. Returns `{ unmet, techniques, table }`. */
+  assess(program, task) {
+    return this.#pool.run("assess", program, rulesOf(task));
   }
 
-  /** Checks the requirements of a task on a program that has passed its runs. Returns an `Assessment`; see `requirements.js`. */
-  assess(program, { options, requires, laws }) {
-    return this.#pool.run("assess", program, { options, requires, laws });
+  /** Like `assess`, but checks only the laws and the trials, which help also while runs fail. */
+  examine(program, task) {
+    return this.#pool.run("examine", program, rulesOf(task));
+  }
+
+  /** Describes the load, the faults and the deadline of a test. */
+  conditions(options) {
+    return this.#pool.run("conditions", options);
   }
 
   /** Measures a lesson of `quipu learn`. Returns its title and its sections as HTML. */
@@ -89,7 +100,9 @@ class Engine {
   }
 }
 
-function progress({ done, failed }) {
+const rulesOf = ({ options, requires, merges, trials }) => ({ options, requires, merges, trials });
+
+function progress({ done, failed, late }) {
   const [low, high] = wilson(failed, done);
-  return { done, failed, low, high };
+  return { done, failed, late, low, high };
 }

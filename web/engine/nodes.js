@@ -50,14 +50,21 @@ export class Nodes {
   states = [];
   #program;
   #watches;
+  #forgets;
+  /** The number of clusters that have started. The output of the first one is kept. */
+  #clusters = 0;
   #members = new Map();
   #last = new Map();
   #count = 0;
   #steps = 0;
   #window = 0;
 
-  /** `program` creates members; see `runtime.js`. With `watches`, the memory of each node is recorded. */
-  constructor(program, { watches = false } = {}) {
+  /**
+   * `program` creates members; see `runtime.js`. With `watches`, the memory of each node is recorded. With `forgets`, an
+   * error ends only the cluster in which it happens.
+   */
+  constructor(program, { watches = false, forgets = false } = {}) {
+    this.#forgets = forgets;
     this.#program = program;
     this.#watches = watches;
   }
@@ -70,14 +77,21 @@ export class Nodes {
     this.#members.delete(node);
   }
 
-  hasFailed() {
-    return this.problem !== null;
+  /** Describes the first error, if there is one. */
+  firstError() {
+    if (!this.problem) return undefined;
+    const { line, message } = this.problem;
+    return line ? `line ${line}: ${message}` : message;
   }
 
   start(node, now, place, count, seed, recovered) {
     const names = Array.from({ length: count }, (_, index) => `n${index}`);
     const me = names[place];
     if (now === 0) freeMemory();
+    if (now === 0 && place === 0) {
+      this.#clusters += 1;
+      if (this.#forgets) [this.problem, this.#steps] = [null, 0];
+    }
     this.#last.delete(me);
     this.#guard(me, () => {
       const member = this.#program.member(this.#host(node, me), { me, nodes: names, seed });
@@ -153,13 +167,14 @@ export class Nodes {
       },
       persist: (value) => module.persist(JSON.stringify(value)),
       log: (text) => {
-        if (this.console.length < CONSOLE_LINES_MAX) this.console.push({ node: me, at: this.#members.get(node)?.now ?? 0, text });
+        if (this.#clusters === 1 && this.console.length < CONSOLE_LINES_MAX) this.console.push({ node: me, at: this.#members.get(node)?.now ?? 0, text });
       },
       uncaught: ({ call, code, message, line }) => this.#uncaught(me, line, call, code, message),
     };
   }
 
   #uncaught(node, line, call, code, text) {
+    if (this.#clusters > 1) return;
     const advice = ADVICE[`${call} ${code}`] ?? ADVICE[code];
     const message = `\`${call}\` failed: ${text}.${advice ? ` ${advice}` : ""}`;
     const known = this.uncaught.find((error) => error.line === line && error.message === message);

@@ -62,14 +62,6 @@ class Program {
   member(host, identity) {
     return new Member(this, host, identity);
   }
-
-  /** Returns the source's function `merge`, or undefined. */
-  merge() {
-    return attempt(this.python, this.sandbox.merge) ? this.callMerge : undefined;
-  }
-
-  /** Calls the function `merge` that was last selected or observed. */
-  callMerge = (one, other) => JSON.parse(attempt(this.python, this.sandbox.call_merge, JSON.stringify(one), JSON.stringify(other)));
 }
 
 /** Calls a function of Python. Its errors name a line of the learner's source. */
@@ -100,7 +92,6 @@ class Member {
       ask: during((service, body) => host.ask(service, JSON.parse(body))),
       persist: during((value) => host.persist(JSON.parse(value))),
       uncaught: (call, code, message, line) => host.uncaught({ call, code, message, line: line ?? null }),
-      onMerge: host.onMerge ? (...args) => host.onMerge(program.callMerge, args.map((text) => JSON.parse(text))) : false,
     };
     this.me = me;
     this.#program = program;

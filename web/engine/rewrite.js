@@ -268,7 +268,6 @@ class Printer {
   #identifier(node, scope, parent) {
     const isName = !parent.computed && !parent.shorthand && (parent.property === node || parent.key === node);
     if (node.name === "arguments" && !isName) return this.#captured("arguments", scope);
-    if (node.name === "merge" && parent.type === "CallExpression") return `${this.runtime}.observed(merge)`;
   }
 
   /**

@@ -5,7 +5,6 @@
 import * as coroutines from "./coroutines.js";
 import { GLOBAL_NAMES, globalsOf } from "./globals.js";
 import { MemoryLimit, allocate, closeWorker, countingConstructors, foreignNames, isOfLanguage, sized } from "./guard.js";
-import { copyOf } from "./laws.js";
 import { CLASSES, Member } from "../../crates/quipu-lessons/runtimes/js/runtime/member.js";
 import { line as shown } from "../../crates/quipu-lessons/runtimes/js/runtime/plain.js";
 import { SourceError, rewrite } from "./rewrite.js";
@@ -42,42 +41,17 @@ export class Program {
     return new Member(this, host, identity);
   }
 
-  /** Returns the source's function `merge`, or undefined. */
-  merge() {
-    const identity = { me: "n0", nodes: ["n0", "n1", "n2"], seed: 0 };
-    const merge = this.functions(this.member({ log() {}, timer: () => 0 }, identity)).merge;
-    return merge && pure(merge);
-  }
-
   /** Evaluates the source for one node and returns its function. */
   node(member) {
-    const { node } = this.functions(member);
-    if (!node) throw new SourceError("The source has no function `node(event, cx)`.", null);
-    return node;
-  }
-
-  /** Evaluates the source for one node. Returns its functions `node` and `merge`, as far as it has them. */
-  functions(member) {
     const round = (line) => {
       allocate(1);
       if (--member.rounds < 0) throw new EndlessLoop(`The loop in line ${line} takes too long. Does it end? One event may cause a million rounds of loops.`, { cause: line });
     };
-    const observed = (merge) => (member.onMerge && typeof merge === "function" ? watched(merge, member) : merge);
-    return this.#evaluate({ ...coroutines, awaited, sized, round, observed }, ...globalsOf(member), ...Object.values(SHARED));
+    const node = this.#evaluate({ ...coroutines, awaited, sized, round }, ...globalsOf(member), ...Object.values(SHARED));
+    if (!node) throw new SourceError("The source has no function `node(event, cx)`.", null);
+    return node;
   }
 }
-
-/** Returns a `merge` that leaves its arguments unchanged. The original may change its first one and return nothing. */
-const pure = (merge) => (a, b) => {
-  const own = copyOf(a);
-  return merge(own, copyOf(b)) ?? own;
-};
-
-/** Returns a `merge` that reports each call to the host, which may suppress it. */
-const watched = (merge, member) => (...args) => {
-  const argument = member.onMerge(pure(merge), args.slice(0, 2).map(copyOf));
-  return argument === undefined ? merge(...args) : args[argument];
-};
 
 const refusal = (text) => () => {
   throw new Error(text);
@@ -85,7 +59,7 @@ const refusal = (text) => () => {
 const NO_NETWORK = refusal("A node talks to others with `cx.send` only.");
 
 /** The value that the evaluated source returns. */
-const RESULT = "{ node: typeof node === \"function\" ? node : undefined, merge: typeof merge === \"function\" ? merge : undefined }";
+const RESULT = "typeof node === \"function\" ? node : undefined";
 
 /** The globals that are the same for all nodes. Those that would leave the simulation throw an explanation. */
 const SHARED = {

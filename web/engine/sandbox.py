@@ -2,7 +2,6 @@
 
 import ast
 import builtins
-import copy
 import gc
 import json
 import os
@@ -94,14 +93,6 @@ class Instrument(ast.NodeTransformer):
             attribute.value = passed_through("_unshared", attribute.value)
         return attribute
 
-    def visit_Call(self, call):
-        def observed(node):
-            return passed_through("_observed", node) if isinstance(node, ast.Name) and node.id == "merge" else node
-
-        self.generic_visit(call)
-        call.func, call.args = observed(call.func), [observed(argument) for argument in call.args]
-        return call
-
     def visit_While(self, loop):
         self.generic_visit(loop)
         call = ast.parse(f"_round({loop.lineno})").body[0]
@@ -130,35 +121,6 @@ def line_of(error):
     return lines[-1] if lines else None
 
 
-class Merges:
-    """Lets JavaScript test a function `merge`. It sees states as JSON, while `merge` gets them in their own types."""
-
-    def __init__(self):
-        self.merge, self.states = None, {}
-
-    def export(self, state):
-        text = json.dumps(state, default=plain)
-        self.states[json.dumps(json.loads(text), sort_keys=True)] = copy.deepcopy(state)
-        return text
-
-    def call(self, *texts):
-        values = map(json.loads, texts)
-        one, other = (copy.deepcopy(self.states.get(json.dumps(value, sort_keys=True), value)) for value in values)
-        # The function may change its first argument, instead of returning a result.
-        result = self.merge(one, other)
-        return self.export(one if result is None else result)
-
-    def watched(self, merge, watcher):
-        """Returns a `merge` that reports each call. The watcher may choose an argument as the result."""
-
-        def call(*args, **options):
-            self.merge = self.merge or merge
-            argument = watcher(*map(self.export, args[:2]))
-            return merge(*args, **options) if argument is None else args[argument]
-
-        return call if callable(merge) else merge
-
-
 class Sandbox:
     """The nodes of one run."""
 
@@ -167,7 +129,7 @@ class Sandbox:
         gc.collect()
         tree = ast.fix_missing_locations(Instrument().visit(ast.parse(source, FILE)))
         self.code = compile(tree, FILE, "exec")
-        self.rounds, self.forgotten, self.merges = ROUNDS_MAX, None, Merges()
+        self.rounds, self.forgotten = ROUNDS_MAX, None
         warnings.simplefilter("always", RuntimeWarning)
         warnings.showwarning = self.warn
 
@@ -181,12 +143,11 @@ class Sandbox:
         if self.rounds < 0:
             raise Stop(f"The loop in line {line} takes too long. Does it end? One event may cause a million rounds of loops.", line)
 
-    def module(self, log, seed, own, watcher=None):
+    def module(self, log, seed, own):
         """Evaluates the source anew, so variables outside the function belong to one node. Returns its names."""
         random.seed(seed)
         names = {"__name__": "node", "_round": self.round, "print": log, "ServiceError": own["ServiceError"]}
         names["_unshared"] = unshared
-        names["_observed"] = lambda merge: self.merges.watched(merge, watcher) if watcher else merge
         names["__builtins__"] = {**vars(builtins), "__import__": own_import(), "open": refuse_files}
         names["__builtins__"]["setattr"] = lambda target, name, value: setattr(unshared(target), name, value)
         exec(self.code, names)
@@ -195,7 +156,7 @@ class Sandbox:
     def start(self, host, me, nodes, draw, seed):
         """Creates a node."""
         own = own_runtime()
-        names = self.module(lambda *items, **_: host.log(" ".join(map(str, items))), seed, own, host.onMerge)
+        names = self.module(lambda *items, **_: host.log(" ".join(map(str, items))), seed, own)
         if "node" not in names:
             raise Stop("The source has no function `node(event, cx)`.", None)
 
@@ -207,15 +168,6 @@ class Sandbox:
                 self.host.uncaught(error.call, error.code, str(error), line_of(error))
 
         return Learner(names["node"], host, me, nodes.to_py(), draw)
-
-    def merge(self):
-        """Selects the top-level function `merge` for `call_merge`. Returns false if there is none."""
-        self.merges.merge = self.module(lambda *_, **__: None, 0, own_runtime()).get("merge")
-        return callable(self.merges.merge)
-
-    def call_merge(self, one, other):
-        self.rounds = ROUNDS_MAX
-        return self.merges.call(one, other)
 
     def step(self, member, method, now, *arguments):
         self.rounds, self.forgotten = ROUNDS_MAX, None
@@ -237,13 +189,6 @@ def problem(error):
     if re.search(r"\b(coroutine|Future)\b", text):
         text += "; is an `await` missing?"
     return json.dumps([text if type(error).__name__ == "JsException" else f"{type(error).__name__}: {text}", line_of(error)])
-
-
-def plain(value):
-    """The JSON form of a value that has none of its own."""
-    if isinstance(value, (set, frozenset)):
-        return sorted(value, key=str)
-    return vars(value) if type(value).__module__ == "node" and hasattr(value, "__dict__") else str(value)
 
 
 def state(member):

@@ -1,13 +1,9 @@
 // The calls that a worker runs: tests of one node in Quipu's simulator.
 
 import * as module from "../module/quipu_web.js";
-import { observeMerge } from "./merges.js";
 import { Nodes } from "./nodes.js";
-import { snapshot } from "../../crates/quipu-lessons/runtimes/js/runtime/plain.js";
 import * as python from "./python.js";
-import { assess } from "./requirements.js";
 import { Program, problemOf } from "./runtime.js";
-import { SceneError, Stage } from "./scenes.js";
 
 export { start as startPython } from "./python.js";
 
@@ -46,21 +42,14 @@ async function run(program, call, settings) {
   }
 }
 
-/** Returns the program on the cluster of a task, for scripted runs. */
-async function stageOf(program, options) {
-  return new Stage(await compile(program), options, (recorded, setup) => {
-    const nodes = (globalThis.quipuNodes = new Nodes(recorded));
-    const trace = module.cluster(undefined, JSON.stringify(setup));
-    if (!nodes.problem) return JSON.parse(trace);
-    const { line, message } = nodes.problem;
-    throw new SceneError(`The code fails in a run that checks the task's requirements${line ? `, in line ${line}` : ""}. ${message}`);
-  });
+/** Plays the scripted scenes of a task with `check`, a function of the module. */
+async function scenes(program, check, { options, requires, merges, trials }) {
+  const task = JSON.stringify({ options, requires, merges, trials });
+  const { result, problem } = await run(program, () => check(task), { forgets: true });
+  return result ?? { unmet: [problem.message], techniques: [], table: null, scenes: 0 };
 }
 
-/** The cluster on which the laws of a merge are observed. */
-const LAWS_CLUSTER = { workload: "g-counter", nodeCount: 3 };
-
-const NOTHING = { valid: false, verdict: "The node does not run.", summary: [], results: {}, story: [], page: "" };
+const NOTHING = { valid: false, verdict: "The node does not run.", late: null, summary: [], results: {}, story: [], page: "" };
 
 /** The requests that nodes did not serve often enough: see `--node-availability`. */
 function served(results) {
@@ -76,9 +65,9 @@ export const calls = {
     return { ...(problem ? NOTHING : result), ...served(result?.results), console, uncaught, replies: replies && [...replies], problem };
   },
 
-  async explore(program, options, seeds) {
-    const { result, problem } = await run(program, (builtIn) => module.explore(builtIn, JSON.stringify(options), seeds));
-    return { ...(result ?? { done: 0, failed: 0, firstFailure: null }), problem };
+  async explore(program, options, seeds, mayBeSlow = true) {
+    const { result, problem } = await run(program, (builtIn) => module.explore(builtIn, JSON.stringify(options), seeds, mayBeSlow));
+    return { ...(result ?? { done: 0, failed: 0, firstFailure: null, late: 0, firstWrong: null }), problem };
   },
 
   async shrink(program, options) {
@@ -94,25 +83,11 @@ export const calls = {
     return { ...trace, states, uncaught: nodes?.uncaught ?? [], problem };
   },
 
-  /** Returns the broken laws of the program's function `merge`, or null if there is none that works. */
-  async laws(program, domain) {
-    try {
-      return snapshot(observeMerge(await stageOf(program, LAWS_CLUSTER), domain).broken);
-    } catch (error) {
-      if (error instanceof WebAssembly.RuntimeError) throw error;
-      return null;
-    }
-  },
+  assess: (program, task) => scenes(program, module.assess, task),
 
-  /** Checks the requirements of a task, and recognizes the node's techniques: see `requirements.js`. */
-  async assess(program, task) {
-    try {
-      return assess(await stageOf(program, task.options), task);
-    } catch (error) {
-      if (!(error instanceof SceneError)) throw error;
-      return { unmet: [error.message], techniques: [] };
-    }
-  },
+  examine: (program, task) => scenes(program, module.examine, task),
+
+  conditions: async (options) => module.conditions(JSON.stringify(options)),
 
   lesson: async (name, seeds) => JSON.parse(module.lesson(name, seeds)),
 };

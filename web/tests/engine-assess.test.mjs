@@ -13,7 +13,7 @@ const tasks = readTasks();
 /** @type {(name: string) => any} */
 const task = (name) => tasks.find((one) => one.name === name);
 
-/** @type {(name: string, source: string, language?: string) => Promise<import("../engine/requirements.js").Assessment>} */
+/** @type {(name: string, source: string, language?: string) => Promise<{ unmet: string[], techniques: string[] }>} */
 const assess = (name, source, language = "javascript") => calls.assess({ language, source }, task(name));
 
 /** @type {(does: string) => string} */
@@ -35,13 +35,10 @@ const REASONS = [
   ["stale-reads", "gossips instead", /must also include the adds of other nodes/],
   ["locks", "swaps the sum itself", /do not take turns/],
   ["one-per-node", "repeats each add until it is confirmed, and counts it once", /one number per node/],
-  ["three-laws", "keeps what came last, in an inner function", /not commutative/],
-  ["three-laws", "ignores the result of a lawful merge", /do not depend on the result/],
-  ["three-laws", "has no function merge", /must call a function `merge\(a, b\)`/],
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],
   ["gossip", "sends all that it knows to the next node", /same peers in every run/],
   ["gossip", "sends to two random peers", /2 peers at once/],
-  ["tick-only", "ticks every 20 ms", /3,000 messages in 10 seconds/],
+  ["tick-only", "ticks every 20 ms", /3000 messages in 10 seconds/],
   ["tick-only", "pushes, and has no tick", /Nothing repeats a lost message/],
 ];
 
@@ -73,7 +70,8 @@ const PRAISE = [
 
 for (const [name, does, techniques] of PRAISE) {
   test(`${name}: a node that ${does} is praised only for what it uses`, async () => {
-    assert.deepEqual(await assess(name, attempt(does)), { unmet: [], techniques });
+    const found = await assess(name, attempt(does));
+    assert.deepEqual([found.unmet, found.techniques], [[], techniques]);
   });
 }
 
@@ -93,13 +91,48 @@ def node(event, cx):
   assert.match(inDictionary.unmet[0], /share memory/);
 });
 
-test("the laws are tested on the types that a Python node merges", async () => {
-  await startPython();
-  const source = `from collections import Counter\n${task("implement").solution.python}`.replace(/def merge[^]*?\n\n\n/, "def merge(a, b):\n    return a | b\n\n\n")
-    .replace('merge(s["counts"], event["counts"])', 'merge(Counter(s["counts"]), Counter(event["counts"]))');
-  assert.deepEqual((await assess("implement", source, "python")).unmet, []);
-  const [broken] = await calls.laws({ language: "python", source: source.replace("a | b", "a + b") }, "counts");
-  assert.equal(broken.law, "idempotent");
+/** @type {(name: string, from: string | RegExp, to: string) => string} */
+function mutated(name, from, to) {
+  const source = task(name).solution.javascript;
+  assert.notEqual(source.replace(from, to), source);
+  return source.replace(from, to);
+}
+
+/** @type {(name: string) => Promise<{ unmet: string[], table: any }>} */
+const examineStart = (name) => calls.examine({ language: "javascript", source: task(name).start.javascript }, task(name));
+
+test("a node that overwrites counts is refused by a duplicate, and by a late message", async () => {
+  const source = mutated("one-per-node", "Math.max(s.counts[n], event.counts[n])", "n === event.from ? event.counts[n] : s.counts[n]");
+  assert.match((await assess("one-per-node", source)).unmet.join("\n"), /^A message that arrives twice[^\n]*$/);
+  const { unmet } = await calls.assess({ language: "javascript", source }, { ...task("official"), requires: ["reordering"] });
+  assert.match(unmet.join("\n"), /^A late message changes the result/);
+});
+
+test("a fence without await is refused", async () => {
+  const { unmet } = await assess("stale-reads", mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"'));
+  assert.match(unmet.join("\n"), /overtook each other/);
+});
+
+test("a slow node is told so, and a wrong one is not", async () => {
+  const { options, start } = task("one-per-node");
+  const slow = { language: "javascript", source: mutated("one-per-node", /\b200\b/g, "5000") };
+  const { failed, late, firstFailure } = await calls.explore(slow, options, 5);
+  assert.ok(failed > 0 && late === failed, `${late} of ${failed}`);
+  const report = await calls.test(slow, { ...options, seed: firstFailure });
+  assert.match(report.late.sentence, /^Correct, but too slow: the nodes needed [\d.]+ s .* the deadline is \d s\.$/);
+  assert.match(report.summary.join("\n"), /^cause .*too slow/m);
+  assert.equal((await calls.test({ language: "javascript", source: start.javascript }, options)).late, null);
+});
+
+test("the starting code of the task on laws breaks each of them", async () => {
+  const { unmet } = await examineStart("three-laws");
+  assert.deepEqual(unmet.map((reason) => reason.match(/is not (\w+)/)?.[1]), ["idempotent", "commutative", "associative"]);
+});
+
+test("the starting code of the task on trade-offs is measured, and misses a goal of each counter", async () => {
+  const { unmet, table } = await examineStart("locks");
+  assert.deepEqual([...new Set(unmet.map((reason) => reason.split("`")[1]))], ["likes", "orders", "invoices"]);
+  assert.equal(table.rows.length, 3);
 });
 
 test("Python nodes may use asyncio, dataclasses and UUIDs", async () => {

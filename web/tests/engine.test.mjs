@@ -188,20 +188,6 @@ test("a program reaches neither the worker nor the network, and shares nothing w
   assert.match((await calls.test(python("def node(event, cx):\n    open('sum', 'w')\n"), LOAD)).problem.message, /no files/);
 });
 
-test("a broken law is an equation with two results", async () => {
-  const laws = (body, domain = "numbers") => calls.laws(javascript(`function merge(a, b) { ${body} }\nfunction node() {}`), domain);
-  assert.deepEqual(await laws("return Math.max(a, b);"), []);
-  assert.deepEqual((await laws("return Math.floor((a + b) / 2);")).map(({ law }) => law), ["associative"]);
-  assert.deepEqual(await laws("return b;"),
-    [{ law: "commutative", values: { a: 1, b: 2 }, left: "merge(a, b)", right: "merge(b, a)", results: [2, 1] }]);
-  assert.deepEqual((await laws("for (const n in b) a[n] = (a[n] ?? 0) + b[n]; return a;", "counts")).map(({ law }) => law), ["idempotent"]);
-  assert.equal(await calls.laws(javascript("function node() {}"), "numbers"), null);
-  assert.equal(await laws("return later();"), null);
-  await startPython();
-  const sum = await calls.laws(python("def merge(a, b):\n    return a + b\n\nasync def node(event, cx):\n    pass\n"), "numbers");
-  assert.deepEqual(sum.map(({ values, results }) => [values, results]), [[{ a: 1 }, [2, 1]]]);
-});
-
 test("mistakes in Python have their line", async () => {
   await startPython();
   const cases = [

@@ -16,7 +16,6 @@ import { Task, dropJobs, runJobs } from "./task.js";
  * @property {(value: any) => void} persist
  * @property {(text: string) => void} log
  * @property {((error: ServiceError) => void)=} uncaught is told of a store's error that the program did not catch
- * @property {import("./laws.js").MergeWatcher=} onMerge is told of each call of the program's function `merge`
  */
 
 /** Rounds of all loops in one step, after which a loop takes too long. */
@@ -87,7 +86,6 @@ export class Member {
     this.me = identity.me;
     this.cx = new Context(this, host, identity);
     this.program = program;
-    this.onMerge = host.onMerge;
   }
 
   start(now, recovered) {
