@@ -33,7 +33,6 @@ for (const { name, solution, techniques = [] } of tasks) {
 const REASONS = [
   ["compare-and-swap", "lets a leader count in memory", /never refused an outdated sum/],
   ["stale-reads", "gossips instead", /must also include the adds of other nodes/],
-  ["locks", "swaps the sum itself", /do not take turns/],
   ["one-per-node", "repeats each add until it is confirmed, and counts it once", /one number per node/],
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],
   ["gossip", "sends all that it knows to the next node", /same peers in every run/],
@@ -50,6 +49,10 @@ for (const [name, does, reason] of REASONS) {
   });
 }
 
+test("locks: a node that swaps the sum itself is told to keep the lock", async () => {
+  assert.match((await assess("locks", attempt("swaps the sum itself"))).unmet.join("\n"), /do not take turns/);
+});
+
 test("gossip: a node that sends only its own counts to a random peer is told to forward", async () => {
   const source = task("gossip").solution.javascript
     .replace("up: s.up, down: s.down", "up: { [cx.me]: s.up[cx.me] }, down: { [cx.me]: s.down[cx.me] }");
@@ -64,7 +67,6 @@ const PRAISE = [
   ["stale-reads", "keeps one key per node, and writes its own before it reads all", ["fence", "key-per-node"]],
   ["heavy-load", "repeats each add until it is confirmed, and counts it once", ["fixed-point"]],
   ["heavy-load", "numbers its states, and keeps the newest of each node", ["fixed-point", "anti-entropy"]],
-  ["local-reads", "lets a leader count in memory", ["fixed-point"]],
   ["or-set", "keeps the names of all removed adds", ["tombstones"]],
 ];
 

@@ -85,6 +85,13 @@ pub fn grade(
         Grade { runs: 0, scenes: 0, verdict: Verdict::Interrupted, unmet: Vec::new(), table: None };
     grade.verdict =
         decide(subject, rules, runs, watch, &mut grade).unwrap_or_else(|error| Verdict::Broken(error.0));
+
+    // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
+    if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
+        let stage = Stage::new(subject, &rules.options);
+        let Assessment { unmet, table, .. } = laws_and_trials(&stage, rules).unwrap_or_default();
+        (grade.scenes, grade.unmet, grade.table) = (stage.scenes(), unmet, table);
+    }
     grade
 }
 
@@ -114,8 +121,6 @@ fn decide(
         let failure = shortest(subject, &options, &mut |effort| {
             watch(Progress { stage: "shrinking the failure", done: effort.runs, total: 0 })
         })?;
-        let examined = examine(subject, rules);
-        (grade.scenes, grade.unmet, grade.table) = (examined.scenes, examined.unmet, examined.table);
         return Ok(Verdict::Wrong(Box::new(failure.ok_or_else(unrepeatable)?)));
     }
 

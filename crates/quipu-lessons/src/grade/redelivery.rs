@@ -31,7 +31,7 @@ pub(super) enum Old {
 
 /// Describes the first old message that changes a read.
 pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>, Broken> {
-    let (found, _) = stage.play(stage.cluster(1.0), |player| {
+    let scene = stage.play(stage.cluster(1.0), |player| {
         let (mut at, messages) = converge(stage, player, old)?;
         let before = shown(player.run_until(at).answer(messages.reader));
 
@@ -48,7 +48,9 @@ pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>
             deliveries.into_iter().map(|(client, message)| (shown(recording.answer(client)), message));
         let (after, message) = reads.into_iter().find(|(after, _)| !after.is_null() && *after != before)?;
         Some((before, after, message))
-    })?;
+    });
+    let fault = if old == Old::Duplicate { "arrive twice" } else { "arrive late" };
+    let (found, _) = scene.map_err(|error| Broken(format!("when messages {fault}, {error}")))?;
 
     Ok(found.map(|(before, after, Message { from, to, body, .. })| {
         let body = printable(&body.to_string(), 160);

@@ -82,9 +82,9 @@ fn failure_lines(failure: &Failure) -> Vec<String> {
         let mark = if line.guilty { '>' } else { ' ' };
         lines.push(format!("{mark} {:>8.1} ms  {}", line.at, line.text));
     }
-    let is_from_node =
-        |line: &&String| line.starts_with("mistake") || line.contains("stderr") || line.starts_with("    ");
-    lines.extend(failure.summary.iter().filter(is_from_node).cloned());
+    let summary = || failure.summary.iter().cloned();
+    lines.extend(summary().filter(|line| line.starts_with("mistake")));
+    lines.extend(summary().skip_while(|line| !line.starts_with("stderr")));
     lines
 }
 
