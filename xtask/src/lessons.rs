@@ -1,11 +1,9 @@
-//! Runs every lesson and checks its text against its own figures. Then checks the site and the skeletons of the
-//! exercises.
+//! Runs every lesson and checks its text against its own figures. Then checks the site.
 //!
 //! Confidence intervals are computed again here, independently, from the counts in the text.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -17,29 +15,7 @@ const LESSONS_AT_LEAST: usize = 26;
 const RATES_AT_LEAST: usize = 100;
 const PICTURES_AT_LEAST: usize = 40;
 
-/// A lesson, its program with the workload, and the exit code.
-type Skeleton = (&'static str, &'static str, i32);
-
-/// The number of skeletons that run at once. They mostly wait.
-const AT_ONCE: usize = 5;
-
-/// The Python skeletons, their workloads, and the expected exit code with one node. Most of them are correct with one
-/// node, and the exercise is to replicate them. The register is not: even then it replaces values that its client has
-/// not read.
-const SKELETONS: [Skeleton; 10] = [
-    ("lost-update", "store_counter.py g-counter", 0),
-    ("pn-counter", "peer_counter.py g-counter", 0),
-    ("or-set", "set.py or-set", 0),
-    ("mv-register", "register.py mv-register", 1),
-    ("cart", "cart.py cart", 0),
-    ("stock", "stock.py bounded-counter", 0),
-    ("text", "text.py text", 0),
-    ("linearizability", "store_registers.py lin-kv", 0),
-    ("transactions", "store_transactions.py txn-rw-register", 0),
-    ("logs", "store_logs.py kafka", 0),
-];
-
-/// Runs the lessons once, as text and as pages, and runs the skeletons.
+/// Runs the lessons once, as text and as pages.
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     let folder = root.join("target/xtask/lessons");
     if folder.exists() {
@@ -47,16 +23,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     }
     let site = folder.join("site");
     lessons(&run_quietly(quipu(root).args(["--all", "--pages"]).arg(&site), &[0])?.printed)?;
-    links(&site)?;
-    for group in SKELETONS.chunks(AT_ONCE) {
-        std::thread::scope(|scope| {
-            let run =
-                |case: &'static Skeleton| scope.spawn(|| skeleton(root, &folder.join("skeletons"), case));
-            let running: Vec<_> = group.iter().map(run).collect();
-            running.into_iter().try_for_each(|one| one.join().unwrap_or_else(|panic| resume_unwind(panic)))
-        })?;
-    }
-    Ok(())
+    links(&site)
 }
 
 fn quipu(root: &Path) -> Command {
@@ -169,27 +136,6 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
 
 fn ends_with(path: &Path, ending: &str) -> bool {
     path.extension().is_some_and(|extension| extension == ending)
-}
-
-/// Fetches a skeleton as a reader would, and runs it with one node.
-fn skeleton(root: &Path, folder: &Path, (lesson, program, expected): &Skeleton) -> Result<(), String> {
-    let folder = folder.join(lesson);
-    run_quietly(quipu(root).arg(lesson).arg("--exercise").arg(&folder), &[0])?;
-    let (file, workload) = program.split_once(' ').ok_or("a program and a workload")?;
-    let mut test = Command::new(root.join(QUIPU));
-    test.args(["test", "-w", workload, "--node-count", "1", "--rate", "40", "--time-limit", "1"]);
-    test.args(["--quiet-time", "0.2", "--seed", "1", "--out"])
-        .arg(folder.join("run"))
-        .arg("--bin")
-        .arg(folder.join(file));
-    let ended = run_quietly(&mut test, &[*expected])?;
-    if ended.printed.contains("mistake") {
-        return Err(format!("{}\nthe skeleton {file} makes a mistake", ended.printed));
-    }
-    println!(
-        "skeleton {file}: exit code {expected} with one node under {workload}, as expected, and no mistakes"
-    );
-    Ok(())
 }
 
 #[cfg(test)]

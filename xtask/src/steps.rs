@@ -111,8 +111,7 @@ const CHECK: &[Step] = &[
 const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
         &[], determinism::check_release),
-    step("lessons", "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
-        &[PYTHON], lessons::check),
+    step("lessons", "Run every lesson of `quipu learn`; check figures, claims and site", &[], lessons::check),
     step("full-course", "All tests of the course: every program in every task, and Firefox",
         &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM),
             Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),

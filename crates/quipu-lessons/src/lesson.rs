@@ -3,7 +3,6 @@
 use crate::lab::{Lab, LessonError};
 use crate::lessons as of;
 use crate::report::Report;
-use crate::skeleton::Skeleton;
 
 /// A lesson: its name, its subject, and the function that gives it.
 #[derive(Clone, Copy, Debug)]
@@ -18,8 +17,8 @@ pub struct Lesson {
     pub summary: &'static str,
     /// The part of the course that it belongs to.
     pub part: Part,
-    /// The start of its exercise.
-    pub skeleton: Skeleton,
+    /// The name of the files that `quipu learn --exercise` writes, without the extension.
+    pub file_stem: &'static str,
     run: fn(&Lab<'_>) -> Result<Report, LessonError>,
 }
 
@@ -60,6 +59,22 @@ impl Lesson {
     pub fn give(&self, lab: &Lab<'_>) -> Result<Report, LessonError> {
         (self.run)(lab)
     }
+
+    /// Returns the id of the task or challenge that practises it. Most lessons have a task of their own name.
+    pub fn exercise(&self) -> &'static str {
+        match self.name {
+            "fences" | "chain" | "key-per-node" => "4",
+            "retries" => "compare-and-swap",
+            "amnesia" | "unique-viewers" => "or-set",
+            "read-your-writes" => "tick-only",
+            "total-views" => "g-counter",
+            "stock" => "pn-counter",
+            "linearizability" => "stale-reads",
+            "transactions" => "6b",
+            "logs" => "5b",
+            name => name,
+        }
+    }
 }
 
 /// The former names of tasks that now have the name of their lesson. The course's build reads this table, too.
@@ -79,42 +94,42 @@ pub fn find(name_or_number: &str) -> Option<&'static Lesson> {
 }
 
 macro_rules! path {
-    ($($number:literal $part:ident $skeleton:ident $module:ident $name:literal $title:literal $summary:literal;)*) => {
+    ($($number:literal $part:ident $file_stem:ident $module:ident $name:literal $title:literal $summary:literal;)*) => {
         /// All lessons in their order.
         pub const LESSONS: &[Lesson] = &[$(Lesson {
             number: $number, name: $name, title: $title, summary: $summary, part: Part::$part,
-            skeleton: Skeleton::$skeleton, run: of::$module::give,
+            file_stem: stringify!($file_stem), run: of::$module::give,
         }),*];
     };
 }
 
 path! {
-    1 Store StoreCounter lost_update "lost-update" "Lost update" "two servers read the same sum, and one add is lost";
-    2 Store StoreCounter stale_reads "stale-reads" "Stale reads" "a sequentially consistent store may return old values";
-    3 Store StoreCounter compare_and_swap "compare-and-swap" "Compare-and-swap" "no add is lost, but the last read can be stale";
-    4 Store StoreCounter fences "fences" "Insufficient fences" "an identity swap, a lock or a write before each read works on some stores only";
-    5 Store StoreCounter chain "chain" "The chain" "one key whose values never repeat makes every operation current";
-    6 Store StoreCounter key_per_node "key-per-node" "One key per node" "no contention, but stale reads; a swap before the read helps";
-    7 Replicas PeerCounter g_counter "g-counter" "G-Counter: replicate the state" "a counter without a store: send the state, not the operation";
-    8 Replicas PeerCounter maximum "maximum" "G-Counter: one count per node" "one shared maximum loses concurrent adds; one per node does not";
-    9 Replicas PeerCounter laws "laws" "The three laws of merging" "commutative, associative, idempotent: what happens when one is broken";
-    10 Replicas PeerCounter pn_counter "pn-counter" "PN-Counter" "counting up and down, and a merge that forgets one half";
-    11 Replicas PeerCounter gossip "gossip" "Gossip" "reads between two rounds are stale; sending at once helps";
-    12 Replicas StoreCounter retries "retries" "Retries and double counting" "a lost reply does not mean a lost add";
-    13 Replicas PeerCounter fixed_point "fixed-point" "Amounts as floats" "a float sum depends on the order of arrival; a fixed-point sum does not";
-    14 Replicas PeerCounter official "official" "The official workload" "what one passing test proves, and what thousands do";
-    15 Types Set or_set "or-set" "OR-Set: a set with removal" "a union restores removed elements; an OR-Set does not";
-    16 Types Register mv_register "mv-register" "MV-Register: concurrent writes" "last-writer-wins loses concurrent writes; a multi-value register keeps them";
-    17 Types Text text "text" "RGA: collaborative text" "edits by index, interleaved words, RGA and Fugue";
-    18 Types Cart cart "cart" "Shopping cart" "three ways to merge a cart, on one schedule";
-    19 Types Set amnesia "amnesia" "Restart after data loss" "a replica that lost its newest changes needs a new id";
-    20 Applications PeerCounter read_your_writes "read-your-writes" "Read your writes" "sticky session, causal token, synchronous replication, linearizable store";
-    21 Applications Set unique_viewers "unique-viewers" "Unique viewers" "a sum of distinct counts counts viewers twice; HyperLogLog does not";
-    22 Applications PeerCounter total_views "total-views" "Total views" "sliding windows of event time, late events, and retries";
-    23 Applications Stock stock "stock" "Stock that never goes negative" "a check against one replica can oversell; escrow does not";
-    24 Consistency StoreRegisters linearizability "linearizability" "Linearizability" "a register that looks like one copy, and one that returns old values";
-    25 Consistency StoreTransactions transactions "transactions" "Transactions" "two transactions that each miss the other, and what isolation levels promise";
-    26 Consistency StoreLogs logs "logs" "Logs and offsets" "two servers give two messages the same offset, and one message is lost";
+    1 Store store_counter lost_update "lost-update" "Lost update" "two servers read the same sum, and one add is lost";
+    2 Store store_counter stale_reads "stale-reads" "Stale reads" "a sequentially consistent store may return old values";
+    3 Store store_counter compare_and_swap "compare-and-swap" "Compare-and-swap" "no add is lost, but the last read can be stale";
+    4 Store store_counter fences "fences" "Insufficient fences" "an identity swap, a lock or a write before each read works on some stores only";
+    5 Store store_counter chain "chain" "The chain" "one key whose values never repeat makes every operation current";
+    6 Store store_counter key_per_node "key-per-node" "One key per node" "no contention, but stale reads; a swap before the read helps";
+    7 Replicas peer_counter g_counter "g-counter" "G-Counter: replicate the state" "a counter without a store: send the state, not the operation";
+    8 Replicas peer_counter maximum "maximum" "G-Counter: one count per node" "one shared maximum loses concurrent adds; one per node does not";
+    9 Replicas peer_counter laws "laws" "The three laws of merging" "commutative, associative, idempotent: what happens when one is broken";
+    10 Replicas peer_counter pn_counter "pn-counter" "PN-Counter" "counting up and down, and a merge that forgets one half";
+    11 Replicas peer_counter gossip "gossip" "Gossip" "reads between two rounds are stale; sending at once helps";
+    12 Replicas store_counter retries "retries" "Retries and double counting" "a lost reply does not mean a lost add";
+    13 Replicas peer_counter fixed_point "fixed-point" "Amounts as floats" "a float sum depends on the order of arrival; a fixed-point sum does not";
+    14 Replicas peer_counter official "official" "The official workload" "what one passing test proves, and what thousands do";
+    15 Types set or_set "or-set" "OR-Set: a set with removal" "a union restores removed elements; an OR-Set does not";
+    16 Types register mv_register "mv-register" "MV-Register: concurrent writes" "last-writer-wins loses concurrent writes; a multi-value register keeps them";
+    17 Types text text "text" "RGA: collaborative text" "edits by index, interleaved words, RGA and Fugue";
+    18 Types cart cart "cart" "Shopping cart" "three ways to merge a cart, on one schedule";
+    19 Types set amnesia "amnesia" "Restart after data loss" "a replica that lost its newest changes needs a new id";
+    20 Applications peer_counter read_your_writes "read-your-writes" "Read your writes" "sticky session, causal token, synchronous replication, linearizable store";
+    21 Applications set unique_viewers "unique-viewers" "Unique viewers" "a sum of distinct counts counts viewers twice; HyperLogLog does not";
+    22 Applications peer_counter total_views "total-views" "Total views" "sliding windows of event time, late events, and retries";
+    23 Applications stock stock "stock" "Stock that never goes negative" "a check against one replica can oversell; escrow does not";
+    24 Consistency store_registers linearizability "linearizability" "Linearizability" "a register that looks like one copy, and one that returns old values";
+    25 Consistency store_transactions transactions "transactions" "Transactions" "two transactions that each miss the other, and what isolation levels promise";
+    26 Consistency store_logs logs "logs" "Logs and offsets" "two servers give two messages the same offset, and one message is lost";
 }
 
 #[cfg(test)]

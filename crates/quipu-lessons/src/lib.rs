@@ -25,10 +25,7 @@
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
 //! - `grade.rs`, `grade/`: the judge of a task, in the browser and in the terminal.
 //! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
-//! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip. `skeleton.rs`: the start of an exercise.
-//!
-//! # Limits
-//! This crate does not judge the reader's solution. Each exercise names the `quipu test` command that does.
+//! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip.
 
 mod contest;
 mod figures;
@@ -39,7 +36,6 @@ mod lessons;
 pub mod plain;
 mod report;
 pub mod site;
-mod skeleton;
 mod sketch;
 mod specimen;
 pub mod task;
@@ -50,6 +46,5 @@ pub use lab::culprit::{Reading, mark_culprit};
 pub use lab::trim::{shorten, trim};
 pub use lab::{Lab, LessonError, Watch};
 pub use lesson::{LESSONS, Lesson, Part, find};
-pub use report::{Block, Claim, Exercise, Question, Report, Story};
-pub use skeleton::Skeleton;
+pub use report::{Block, Claim, Extension, Question, Report, Story};
 pub use specimen::Specimen;

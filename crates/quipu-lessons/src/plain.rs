@@ -3,6 +3,7 @@
 use crate::figures::Table;
 use crate::lesson::{LESSONS, Lesson, Part};
 use crate::report::{Block, Claim, Report, Story};
+use crate::task::Exercise;
 
 /// The list of lessons, at most `width` columns wide. `is_done` returns true for lessons that the user has completed.
 pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
@@ -21,9 +22,15 @@ pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
 }
 
 /// The report as lines of at most `width` columns. Only a single word, a rate or a line of code may be longer. `bold` is
-/// applied to headings.
-pub fn report(lesson: &Lesson, report: &Report, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<String> {
-    let mut page = Page { lines: Vec::new(), width, bold };
+/// applied to headings. `quipu` is the command that starts this program.
+pub fn report(
+    lesson: &Lesson,
+    report: &Report,
+    width: usize,
+    bold: &dyn Fn(&str) -> String,
+    quipu: &str,
+) -> Vec<String> {
+    let mut page = Page { lines: Vec::new(), width, bold, quipu };
     page.heading(&format!("{}. {}", lesson.number, lesson.title));
     report.problem.iter().for_each(|text| page.paragraph(text));
     page.heading("The failure");
@@ -33,16 +40,9 @@ pub fn report(lesson: &Lesson, report: &Report, width: usize, bold: &dyn Fn(&str
     page.heading("The fix");
     page.blocks(&report.remedy);
     page.heading("Exercise");
-    page.paragraph(&report.exercise.task);
-    page.paragraph(
-        "The first command writes the skeletons, in Rust and Python. The second one tests your \
-        program:",
-    );
-    page.command(&format!("quipu learn {} --exercise DIR", lesson.name));
-    page.command(&format!("quipu test --bin DIR/{}.py {}", lesson.skeleton.name(), report.exercise.judge));
-    page.line("");
+    page.exercise(lesson, report);
     page.paragraph("The same topic in the browser, with a live cluster and an editor:");
-    page.command(&format!("quipu learn --open {}", lesson.name));
+    page.command(&format!("learn --open {}", lesson.name));
     page.line("");
     page.heading("Interview questions");
     for question in &report.questions {
@@ -52,6 +52,44 @@ pub fn report(lesson: &Lesson, report: &Report, width: usize, bold: &dyn Fn(&str
     page.heading("Checked claims");
     report.claims.iter().for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.says));
     page.lines
+}
+
+/// Markdown as lines of at most `width` columns. Lines of code and of tables keep their length.
+pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (index, part) in format!("\n{text}").split("\n```").enumerate() {
+        if index % 2 == 1 {
+            lines.extend(part.lines().skip(1).map(|line| format!("    {line}")));
+            lines.push(String::new());
+            continue;
+        }
+        for block in part.split("\n\n").map(str::trim).filter(|block| !block.is_empty()) {
+            if block.starts_with('#') {
+                lines.push(bold(block.trim_start_matches(['#', ' '])));
+            } else if block.starts_with('|') {
+                lines.extend(block.lines().map(str::to_owned));
+            } else {
+                for (place, item) in format!("\n{block}").split("\n- ").enumerate() {
+                    if !item.is_empty() {
+                        let bullet = if place == 0 { "" } else { "- " };
+                        lines.extend(wrapped(bullet, &without_emphasis(item), width, ""));
+                    }
+                }
+            }
+            lines.push(String::new());
+        }
+    }
+    lines
+}
+
+/// Removes the asterisks outside of code.
+fn without_emphasis(text: &str) -> String {
+    let mut is_code = false;
+    let is_kept = |letter: &char| {
+        is_code ^= *letter == '`';
+        is_code || *letter != '*'
+    };
+    text.chars().filter(is_kept).collect()
 }
 
 /// A claim, and whether the run confirms it.
@@ -107,6 +145,7 @@ struct Page<'a> {
     lines: Vec<String>,
     width: usize,
     bold: &'a dyn Fn(&str) -> String,
+    quipu: &'a str,
 }
 
 impl Page<'_> {
@@ -121,7 +160,8 @@ impl Page<'_> {
 
     /// Appends wrapped text after `first`.
     fn put(&mut self, first: &str, text: &str) {
-        self.lines.extend(wrapped(first, text, self.width, ""));
+        let text = text.replace("`quipu ", &format!("`{} ", self.quipu));
+        self.lines.extend(wrapped(first, &text, self.width, ""));
     }
 
     fn paragraph(&mut self, text: &str) {
@@ -130,9 +170,24 @@ impl Page<'_> {
     }
 
     /// Appends a command that can be copied as a whole, even if it needs several lines.
-    fn command(&mut self, text: &str) {
-        let lines = wrapped("    ", text, self.width, " \\");
+    fn command(&mut self, arguments: &str) {
+        let lines = wrapped("    ", &format!("{} {arguments}", self.quipu), self.width, " \\");
         self.lines.extend(lines);
+    }
+
+    fn exercise(&mut self, lesson: &Lesson, report: &Report) {
+        if let Some(exercise) = Exercise::find(lesson.exercise()) {
+            let (label, title) = (exercise.label(), exercise.title());
+            self.paragraph(&format!("Solve {label} ({title}), with `--lang go`, `rust`, `python` or `js`:"));
+            self.command(&format!("new {} --lang python DIR", exercise.id()));
+            self.command("check DIR");
+            self.line("");
+        }
+        if let Some(extension) = &report.extension {
+            self.paragraph(&format!("Then go further. {}", extension.task));
+            self.command(&format!("test --bin DIR/runtime/main.py {}", extension.judge));
+            self.line("");
+        }
     }
 
     fn blocks(&mut self, blocks: &[Block]) {
@@ -152,7 +207,7 @@ impl Page<'_> {
                 Block::Table(table) => self.table(table),
                 Block::Story(story) => self.story(story),
                 Block::Command(command) => {
-                    self.command(command);
+                    self.command(command.strip_prefix("quipu ").unwrap_or(command));
                     self.line("");
                 }
                 Block::Code(code) => {

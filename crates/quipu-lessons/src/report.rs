@@ -13,8 +13,8 @@ pub struct Report {
     pub idea: Vec<String>,
     /// The correct node on the same schedule.
     pub remedy: Vec<Block>,
-    /// The exercise.
-    pub exercise: Exercise,
+    /// A further step after the lesson's exercise, if no task covers its subject.
+    pub extension: Option<Extension>,
     /// Interview questions.
     pub questions: Vec<Question>,
     /// The claims that the text makes about the figures, each with whether this run confirms it.
@@ -49,9 +49,9 @@ pub struct Story {
     pub picture: Option<String>,
 }
 
-/// An exercise that starts from the lesson's skeleton, and the command that judges the solution.
+/// A change to the solution of an exercise, and the command that judges it.
 #[derive(Clone, Debug)]
-pub struct Exercise {
+pub struct Extension {
     /// The task.
     pub task: String,
     /// Options of `quipu test` that judge the program, except `--bin`.

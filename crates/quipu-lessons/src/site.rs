@@ -7,8 +7,8 @@ use std::fmt::Write;
 
 use crate::figures::Table;
 use crate::lesson::{LESSONS, Lesson, Part};
-use crate::report::{Block, Exercise, Report, Story};
-use crate::skeleton::Skeleton;
+use crate::report::{Block, Report, Story};
+use crate::task::{Exercise, Language};
 
 const STYLE: &str = include_str!("site.css");
 
@@ -23,9 +23,11 @@ impl Site {
     pub fn new(reports: &[(&Lesson, Report)]) -> Self {
         let mut site = Self::default();
         site.file("style.css", STYLE.into());
-        for skeleton in Skeleton::ALL {
-            site.file(&format!("skeletons/{}.rs", skeleton.name()), skeleton.rust().into());
-            site.file(&format!("skeletons/{}.py", skeleton.name()), skeleton.python().into());
+        for exercise in Exercise::all() {
+            for language in Language::ALL {
+                let Some(start) = exercise.start(language) else { continue };
+                site.file(&starter_address(&exercise.id(), language), start.into());
+            }
         }
         let given: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
         for (index, (lesson, report)) in reports.iter().enumerate() {
@@ -51,6 +53,10 @@ impl Site {
 
 fn address(lesson: &Lesson) -> String {
     format!("{:02}-{}.html", lesson.number, lesson.name)
+}
+
+fn starter_address(exercise: &str, language: Language) -> String {
+    format!("skeletons/{exercise}.{}", language.extension())
 }
 
 fn index(given: &[&Lesson]) -> String {
@@ -127,7 +133,7 @@ impl<'a> Page<'a> {
         self.section("The failure", |page| page.blocks(&report.failure));
         self.section("The idea", |page| page.paragraphs(&report.idea));
         self.section("The fix", |page| page.blocks(&report.remedy));
-        self.section("Exercise", |page| page.exercise(&report.exercise));
+        self.section("Exercise", |page| page.exercise(report));
         self.section("Interview questions", |page| {
             page.html.push_str("<dl>\n");
             for question in &report.questions {
@@ -227,29 +233,34 @@ impl<'a> Page<'a> {
         self.html.push_str("</div>\n</figure>\n");
     }
 
-    fn exercise(&mut self, exercise: &Exercise) {
-        let name = self.lesson.skeleton.name();
-        self.put(format_args!("<p>{}</p>\n", inline(&exercise.task)));
+    fn exercise(&mut self, report: &Report) {
+        let id = self.lesson.exercise();
         self.put(format_args!(
-            "<pre><code>quipu test --bin ./{name}.py {}</code></pre>\n",
-            escape(exercise.judge)
+            "<p>These commands write a project in <code>go</code>, <code>rust</code>, <code>python</code> or \
+             <code>js</code>, print its task, and check your program:</p>
+\
+             <pre><code>quipu new {id} --lang python DIR
+quipu check DIR</code></pre>
+"
         ));
-        if self.is_part {
-            return;
-        }
-        for (ending, language, text) in
-            [("rs", "Rust", self.lesson.skeleton.rust()), ("py", "Python", self.lesson.skeleton.python())]
-        {
+        if !self.is_part {
+            let links = Language::ALL
+                .map(|language| format!("<a href='{}'>{language}</a>", starter_address(id, language)));
             self.put(format_args!(
-                "<details><summary>The skeleton in {language}: <a href='skeletons/{name}.{ending}'>{name}.{ending}</a>\
-                 </summary><pre><code>{}</code></pre></details>\n",
-                escape(text)
+                "<p>The starter: {}.</p>
+",
+                links.join(", ")
             ));
         }
-        self.html.push_str(
-            "<p>To build the Rust skeleton, create a crate with <code>cargo new</code>, add the dependency \
-             <code>quipu-maelstrom</code>, and save the file as <code>src/main.rs</code>.</p>\n",
-        );
+        if let Some(extension) = &report.extension {
+            self.put(format_args!(
+                "<p>Then go further. {}</p>
+<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>
+",
+                inline(&extension.task),
+                escape(extension.judge)
+            ));
+        }
     }
 
     fn neighbours(&mut self, (before, after): (Option<&Lesson>, Option<&Lesson>)) {

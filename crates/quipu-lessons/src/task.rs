@@ -10,6 +10,7 @@
 //! | `runtimes/LANGUAGE/` | the other files of a project |
 
 pub mod challenge;
+mod exercise;
 mod files;
 mod language;
 mod text;
@@ -18,6 +19,7 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
+pub use exercise::Exercise;
 pub use language::Language;
 pub use text::Text;
 

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use quipu_lessons::{Block, Lab, Lesson, Report, plain};
 
 fn text(lesson: &Lesson, report: &Report) -> String {
-    plain::report(lesson, report, 80, &str::to_owned).join("\n")
+    plain::report(lesson, report, 80, &str::to_owned, "quipu").join("\n")
 }
 
 #[test]

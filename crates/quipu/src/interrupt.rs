@@ -30,7 +30,6 @@ pub(crate) fn listen() {
 }
 
 /// Does the same, and also stops the command after SIGTERM.
-#[cfg(feature = "server")]
 pub(crate) fn listen_with_sigterm() {
     listen_to(&[SIGINT, SIGTERM]);
 }

@@ -6,7 +6,7 @@ use quipu_node::nodes::{NodeKind, Remedy};
 
 use crate::contest::{Contest, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Extension, Question, Report, Story};
 use crate::sketch::Sketch;
 use crate::specimen::Specimen;
 
@@ -55,7 +55,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: Some(extension()),
         questions: vec![Question::new(
             "You restore one replica of a CRDT from a backup. What must change before it starts?",
             format!(
@@ -86,12 +86,12 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Include the boot number in the tags of your set: `cx.boot()` in Rust, a random number drawn \
-               at the start in Python. Compare the results with and without it when nodes are killed."
-            .into(),
+fn extension() -> Extension {
+    Extension {
+        task:
+            "Add a number to the tags of your set that is drawn at each start. Compare the results with and \
+               without it when nodes are killed."
+                .into(),
         judge: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis kill",
     }
 }

@@ -14,7 +14,7 @@ use quipu_sim::{Fault, Partition};
 use crate::contest::{Measured, challenge, described};
 use crate::figures::Table;
 use crate::lab::{Lab, LessonError, tell};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 use crate::toys::{Carts, ROUND, Told, ToyCart};
 
@@ -78,7 +78,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions([replaced, united, right]),
         claims,
     })
@@ -120,16 +120,6 @@ fn idea() -> Vec<String> {
          choice depends on what customers expect, not on the network."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton gives its additions unique tags, but does not replicate them. Turn it into a \
-               cart for two phones."
-            .into(),
-        judge: "-w cart --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
-    }
 }
 
 /// Both phones have two milk and then lose contact. One removes the milk and adds tea and eggs. The other adds one

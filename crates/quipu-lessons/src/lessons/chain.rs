@@ -6,7 +6,7 @@ use quipu_node::nodes::{NodeKind, Remedy};
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::Table;
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -45,7 +45,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Can a linearizable counter be built on a store that is only sequentially consistent?",
@@ -83,15 +83,4 @@ fn idea() -> Vec<String> {
          returns the last state that its node has seen, which may be stale."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Write the chain. The value consists of the sum and the counts. Adds and reads swap from the \
-            last known value. If a swap is refused, read again. Handle one operation at a time per node, \
-            and let the others wait."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --strict",
-    }
 }

@@ -5,7 +5,7 @@ use quipu_node::nodes::{Fence, NodeKind};
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::Table;
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -54,7 +54,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&contest, &bare, options.node_count),
         claims,
     })
@@ -104,14 +104,4 @@ fn idea() -> Vec<String> {
          both."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Write the loop: read, swap, and repeat if the store answers with error 22. Limit the loop: a \
-               client waits 5 s, and Maelstrom ignores a node that replies any later."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

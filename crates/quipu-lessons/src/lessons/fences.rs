@@ -6,7 +6,7 @@ use quipu_node::nodes::{Fence, NodeKind};
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -54,7 +54,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Your read takes a lock first. Can it be stale?",
@@ -91,14 +91,4 @@ fn idea() -> Vec<String> {
          a value that did not exist earlier."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Find a read that stays correct if you add `--seq-kv adversary` to the command below. First \
-            write down why it is correct, then read the lesson `chain`."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

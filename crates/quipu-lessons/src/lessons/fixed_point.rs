@@ -4,7 +4,7 @@ use quipu_crdt::{Amount, AmountCounter, Lattice, NodeName, Overflow, ReplicaId, 
 use quipu_node::Rng;
 
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Question, Report, Story};
 use crate::sketch::Sketch;
 
 /// Euros and cents.
@@ -63,7 +63,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Rate(fixed.clone()),
             Block::Story(remedy_picture),
         ],
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Two replicas of a float sum have received the same updates. Are they equal?",
@@ -109,16 +109,6 @@ fn idea() -> Vec<String> {
          a division states where the remainder goes."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Make your PN-Counter accept amounts in minor units, such as cents. Reject amounts that do \
-               not fit in 64 bits."
-            .into(),
-        judge: "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5",
-    }
 }
 
 /// A payment: the payer, and the amount in cents.

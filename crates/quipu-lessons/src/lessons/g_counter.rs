@@ -4,7 +4,7 @@ use quipu_harness::history::{NemesisKind, Options};
 
 use crate::contest::{Contest, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Exercise, Question, Report};
+use crate::report::{Block, Question, Report};
 use crate::specimen::Specimen;
 use crate::toys::{DeltasOnce, PerNode, ROUND, Told};
 
@@ -45,7 +45,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Why not send the adds through a reliable queue between the nodes?",
@@ -83,14 +83,4 @@ fn idea() -> Vec<String> {
          information. A duplicate has no effect, and the order of messages does not matter."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton sends one number to its peers and keeps the larger one. Turn it into a \
-            G-Counter."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition",
-    }
 }

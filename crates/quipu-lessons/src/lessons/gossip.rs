@@ -8,7 +8,7 @@ use quipu_harness::run::{simulate, world_seed};
 
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError, tell};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Question, Report, Story};
 use crate::specimen::Specimen;
 use crate::toys::{PerNode, Told};
 
@@ -77,7 +77,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure: failure.into_iter().chain(wrong.map(Block::Story)).collect(),
         idea: idea(),
         remedy: right.map(Block::Story).into_iter().chain(remedy).collect(),
-        exercise: exercise(),
+        extension: None,
         questions: questions(&at),
         claims: vec![
             Claim::happens(&first[0]),
@@ -132,16 +132,6 @@ fn idea() -> Vec<String> {
          nothing changes."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Make your counter send each change immediately. Then count the messages: if many changes \
-               arrive together, it is cheaper to batch them."
-            .into(),
-        judge: "-w g-counter --node-count 5 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition",
-    }
 }
 
 /// An add on n0, and a read on n1 after a delay.

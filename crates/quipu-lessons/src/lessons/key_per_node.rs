@@ -4,7 +4,7 @@ use quipu_node::nodes::NodeKind;
 
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -36,7 +36,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "A hot counter is split into one row per writer. What improves, and what does not?",
@@ -76,14 +76,4 @@ fn idea() -> Vec<String> {
          reads; see the lesson `fences`."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Change the skeleton to one key per node. Then make the read current without making the add \
-             slower."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

@@ -6,7 +6,7 @@ use quipu_node::Rng;
 
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Question, Report, Story};
 use crate::sketch::Sketch;
 
 /// A merge of two numbers.
@@ -167,7 +167,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&rates, found.as_ref()),
         claims: claims(&rates, found.is_some(), report.is_ok(), [wrong, right]),
     })
@@ -228,16 +228,6 @@ fn idea() -> Vec<String> {
          and the executions above compare every state with one."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Break one law in a correct counter. Does the test notice it without faults, and with \
-            `--nemesis partition`? For a built-in node, also try `quipu explore --duplicate 0.05`."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --nemesis partition",
-    }
 }
 
 fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2]) -> Vec<Claim> {

@@ -5,7 +5,7 @@ use quipu_node::nodes::NodeKind;
 
 use crate::contest::{Contest, Measured, challenge, load};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Extension, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -40,7 +40,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: Some(extension()),
         questions: questions(&contest, &alone),
         claims,
     })
@@ -66,12 +66,13 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton forwards its requests to `seq-kv`. Make its registers linearizable. That is \
-               easy with the store `lin-kv`. It is harder with `seq-kv`, as the lesson on the chain shows."
-            .into(),
+fn extension() -> Extension {
+    Extension {
+        task:
+            "Forward the requests `read`, `write` and `cas` of the workload `lin-kv` to `seq-kv`. Then make \
+               these registers linearizable. That is easy with the store `lin-kv`. It is harder with \
+               `seq-kv`, as the lesson on the chain shows."
+                .into(),
         judge: "-w lin-kv --node-count 3 --rate 100 --time-limit 5",
     }
 }

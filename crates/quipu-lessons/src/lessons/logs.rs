@@ -7,7 +7,7 @@ use quipu_node::nodes::NodeKind;
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::Table;
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -54,7 +54,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&contest, &owned),
         claims,
     })
@@ -88,16 +88,6 @@ fn idea() -> Vec<String> {
          returns offset 7 before it has offset 6 makes its readers skip 6, because they resume at 8."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton loses messages. Change it so that each message gets a unique offset. Then store \
-               the committed offsets too, so that readers do not have to start over after a crash."
-            .into(),
-        judge: "-w kafka --node-count 3 --rate 100 --time-limit 5",
-    }
 }
 
 /// The interview questions.

@@ -4,7 +4,7 @@ use quipu_node::nodes::{Fence, NodeKind};
 
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -44,7 +44,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "How likely is a lost update if it requires two requests within a few milliseconds?",
@@ -80,14 +80,4 @@ fn idea() -> Vec<String> {
          The next four lessons explain why one swap is not enough."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton loses updates. Change `add` so that it loses none. The test may still find \
-            stale reads, which are the subject of the next lesson."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

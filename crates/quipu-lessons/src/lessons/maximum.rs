@@ -4,7 +4,7 @@ use quipu_harness::history::Options;
 
 use crate::contest::{Contest, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Exercise, Question, Report};
+use crate::report::{Block, Question, Report};
 use crate::specimen::Specimen;
 use crate::toys::{OneNumber, PerNode, ROUND, Told};
 
@@ -28,7 +28,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![Question::new(
             "Two replicas of a G-Counter are incremented at the same moment, then merged by maximum. \
                  What is lost?",
@@ -57,12 +57,4 @@ fn idea() -> Vec<String> {
          Concurrent increments change different numbers, and the sum contains both."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton is the failing node. Find the smallest change that fixes it.".into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

@@ -5,7 +5,7 @@ use quipu_node::nodes::NodeKind;
 
 use crate::contest::{Contest, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Exercise, Question, Report};
+use crate::report::{Block, Question, Report};
 use crate::specimen::Specimen;
 use crate::toys::{LastWriter, ROUND, Told};
 
@@ -31,7 +31,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![Question::new(
             "How often does last-writer-wins lose data?",
             format!(
@@ -61,14 +61,4 @@ fn idea() -> Vec<String> {
          Last-writer-wins is a good choice where any of the values is acceptable."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Change the skeleton so that it keeps concurrent writes. Each write contains the context of \
-            its client's last read."
-            .into(),
-        judge: "-w mv-register --node-count 3 --rate 50 --time-limit 5 --quiet-time 5",
-    }
 }

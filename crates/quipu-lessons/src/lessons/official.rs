@@ -6,7 +6,7 @@ use quipu_node::nodes::{Fence, NodeKind};
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::percent;
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -51,7 +51,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Your CI ran the test once, and it passed. How sure are you?",
@@ -91,14 +91,4 @@ fn idea() -> Vec<String> {
          check of all short executions, as for the data types. Tests find the flaws in such arguments."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Run your best counter once in the official test, then twenty times with `quipu explore \
-            --bin`. Do the results agree with your argument?"
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition",
-    }
 }

@@ -5,7 +5,7 @@ use quipu_node::nodes::{NodeKind, Remedy};
 
 use crate::contest::{Contest, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Exercise, Question, Report};
+use crate::report::{Block, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -34,7 +34,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Why does a removed element come back after a merge?",
@@ -75,14 +75,4 @@ fn idea() -> Vec<String> {
          replica."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton gives its adds unique tags and merges by union. Add the causal context: the \
-               tags that the node has seen."
-            .into(),
-        judge: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
-    }
 }

@@ -5,7 +5,7 @@ use quipu_node::nodes::NodeKind;
 
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 use crate::toys::{Halves, PerNode, ROUND, Told};
 
@@ -48,7 +48,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Why are two counters needed, and not one that goes up and down?",
@@ -86,12 +86,4 @@ fn idea() -> Vec<String> {
          read happen at different nodes: the read then misses the other nodes' decrements."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Turn your G-Counter into a PN-Counter. Deltas can now be negative.".into(),
-        judge: "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5",
-    }
 }

@@ -4,7 +4,7 @@ mod session;
 
 use crate::figures::{Rate, Table, median};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use session::{LATENCY, OPERATIONS, Session, Way, told};
 
 /// All sessions that use one way.
@@ -66,7 +66,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             .into_iter()
             .chain(right)
             .collect(),
-        exercise: exercise(),
+        extension: None,
         questions: questions(&calm, &cut),
         claims: claims(&calm, &cut, &shown),
     })
@@ -130,17 +130,6 @@ fn idea() -> Vec<String> {
          to the store."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "With `--strict`, the test checks sticky sessions: a node must show everything that it has \
-               acknowledged. Then add a token: answer `add` with the node's state, and make a read wait \
-               until the node has that state."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition --strict",
-    }
 }
 
 fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Claim> {

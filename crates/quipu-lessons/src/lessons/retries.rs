@@ -8,7 +8,7 @@ use quipu_node::nodes::{Fence, NodeKind, Settings};
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -59,7 +59,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&contest, &rarely, loss),
         claims,
     })
@@ -114,14 +114,4 @@ fn idea() -> Vec<String> {
          may retry an add."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Give your store counter a timeout. Answer with error 13 if the result is unknown. Then use \
-            an operation number to check whether the add took effect."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }

@@ -6,7 +6,7 @@ use quipu_node::nodes::NodeKind;
 use crate::contest::{Contest, Measured, challenge, described};
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -46,7 +46,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: None,
         questions: vec![
             Question::new(
                 "Is it enough to wait until the system is quiet?",
@@ -86,16 +86,6 @@ fn idea() -> Vec<String> {
          tests and fails others."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Make the reads of your compare-and-swap counter current on this store. Hint: which \
-            operations always see the newest state?"
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5",
-    }
 }
 
 /// The failure rates with few and with many nodes, and the table of all.

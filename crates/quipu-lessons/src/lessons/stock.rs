@@ -6,7 +6,7 @@ use quipu_node::nodes::{NodeKind, Remedy};
 use crate::contest::{Contest, challenge, described};
 use crate::figures::percent;
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Exercise, Question, Report};
+use crate::report::{Block, Extension, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -37,7 +37,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy: contest.remedy_blocks(),
-        exercise: exercise(),
+        extension: Some(extension()),
         questions: vec![
             Question::new(
                 "Can several nodes sell from one stock without coordination and never oversell?",
@@ -76,13 +76,12 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Each node of the skeleton sells only the items that were added at that node. So it never \
-            oversells, but it shows a wrong total. Share the total, and transfer rights when a node has \
-            none left."
-            .into(),
+fn extension() -> Extension {
+    Extension {
+        task:
+            "Refuse a negative delta, with error 22, if it could take the total below zero. Give each node \
+               the rights to sell what was added there, and transfer rights when a node has none left."
+                .into(),
         judge: "-w bounded-counter --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }
 }

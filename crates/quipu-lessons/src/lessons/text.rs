@@ -10,7 +10,7 @@ use quipu_node::nodes::{NodeKind, Remedy};
 use crate::contest::{Contest, challenge, described};
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Question, Report, Story};
 use crate::specimen::Specimen;
 use orders::{ORDERS, Typing, runs, story, typed};
 
@@ -58,7 +58,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&contest, &rates),
         claims,
     })
@@ -120,16 +120,6 @@ fn idea() -> Vec<String> {
          is maximally non-interleaving: a word stays together in whichever direction it was typed."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "Give each character in the skeleton a unique ID, and make an insert refer to the character \
-               before it. Then let two nodes type backwards at the same position."
-            .into(),
-        judge: "-w text --node-count 3 --rate 20 --time-limit 5 --quiet-time 5",
-    }
 }
 
 /// The harness types a different character for each insertion, from a large alphabet. This renames them to A, B, C,

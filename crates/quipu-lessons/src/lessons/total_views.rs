@@ -7,7 +7,7 @@ use quipu_node::Rng;
 
 use crate::figures::{Rate, Table, percent};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report, Story};
+use crate::report::{Block, Claim, Question, Report, Story};
 use crate::sketch::Sketch;
 
 /// Buckets of 10 s, windows of 6 of them, and events up to one bucket late.
@@ -95,7 +95,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Table(table),
             Block::Story(right_story),
         ],
-        exercise: exercise(),
+        extension: None,
         questions: questions(&arrival, &windowed, &means),
         claims: vec![Claim::happens(&arrival), Claim::happens(&retried), Claim::never(&windowed)],
     })
@@ -151,16 +151,6 @@ fn idea() -> Vec<String> {
          number, so clients can retry as often as they need."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The test checks totals, not windows. Write a counter whose adds carry a number, so that a \
-            repeated message counts once."
-            .into(),
-        judge: "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 5 --nemesis partition",
-    }
 }
 
 /// Views with their delays; some reports are sent twice.

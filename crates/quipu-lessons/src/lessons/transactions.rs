@@ -6,7 +6,7 @@ use quipu_node::nodes::NodeKind;
 use crate::contest::{Contest, Measured, challenge, load};
 use crate::figures::{Rate, Table};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 /// Consistency models, from strong to weak.
@@ -46,7 +46,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure,
         idea: idea(),
         remedy,
-        exercise: exercise(),
+        extension: None,
         questions: questions(&contest, &rates),
         claims,
     })
@@ -114,16 +114,6 @@ fn idea() -> Vec<String> {
          fails, another transaction came first, and the node retries."
             .into(),
     ]
-}
-
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The skeleton executes the operations of a transaction one by one, so others can see it half \
-               done. Make its transactions strictly serializable."
-            .into(),
-        judge: "-w txn-rw-register --node-count 3 --rate 50 --time-limit 5",
-    }
 }
 
 /// The interview questions.

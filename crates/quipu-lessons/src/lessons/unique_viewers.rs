@@ -5,7 +5,7 @@ use quipu_node::Rng;
 
 use crate::figures::{Table, percent};
 use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Exercise, Question, Report};
+use crate::report::{Block, Claim, Extension, Question, Report};
 use crate::sketch::Sketch;
 
 type Sketched = HyperLogLog<11>;
@@ -54,7 +54,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         idea: idea(),
         remedy: vec![Block::Rate(joined.clone()), Block::Table(table), Block::Story(right_story)],
-        exercise: exercise(),
+        extension: Some(extension()),
         questions: vec![
             Question::new(
                 "How accurately can many servers count distinct viewers in little memory?",
@@ -133,11 +133,10 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The exercise.
-fn exercise() -> Exercise {
-    Exercise {
-        task: "The test has no workload for sketches, but it can check the union. Write a grow-only set, \
-               with `add {element}` and `read`. Start from the skeleton and leave out `remove`."
+fn extension() -> Extension {
+    Extension {
+        task: "The test has no workload for sketches, but it can check the union. Reduce your set to a \
+               grow-only set, with `add {element}` and `read`."
             .into(),
         judge: "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::files;
 
+/// The file of a runtime that becomes a part of each README.
+const REFERENCE: &str = "calls.md";
+
 /// A language that has a runtime, starters and solutions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -60,8 +63,14 @@ impl Language {
     /// A path loses the suffix `.in`. Cargo does not package a directory that has a `Cargo.toml`.
     pub fn runtime(self) -> Vec<(&'static str, &'static str)> {
         files::sources_in(&format!("runtimes/{}", self.name()))
+            .filter(|(path, _)| *path != REFERENCE)
             .map(|(path, content)| (path.strip_suffix(".in").unwrap_or(path), content))
             .collect()
+    }
+
+    /// Returns the calls that the runtime offers to a node, in Markdown.
+    pub fn reference(self) -> &'static str {
+        files::source(&format!("runtimes/{}/{REFERENCE}", self.name())).unwrap_or_default()
     }
 }
 

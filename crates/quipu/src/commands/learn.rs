@@ -1,7 +1,6 @@
 //! `quipu learn`: shows lessons on replicated data.
 
 mod course;
-mod progress;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,13 +8,16 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quipu_harness::report::store::check_folder;
 use quipu_lessons::site::Site;
+use quipu_lessons::task::{Exercise, Language};
 use quipu_lessons::{LESSONS, Lab, Lesson, Report, find, plain};
 
+use crate::course::page;
+use crate::course::progress::Progress;
+use crate::course::project::{Project, refuse_existing};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, Paint, say, text_width};
 use crate::test_flags::program_name;
-use progress::Progress;
 
 /// Take the course on CRDTs and replication, in the terminal or browser.
 ///
@@ -42,7 +44,7 @@ pub struct LearnCommand {
     /// print them
     #[arg(long, value_name = "DIR", conflicts_with_all = ["open", "html"])]
     pages: Option<PathBuf>,
-    /// Write the skeletons of the exercises to this directory
+    /// Write the exercises to this directory, in Rust and Python; `quipu new` has more languages
     #[arg(long, value_name = "DIR", conflicts_with_all = ["open", "html", "pages"])]
     exercise: Option<PathBuf>,
     /// Number of seeds per measurement [default: chosen by each lesson]
@@ -65,7 +67,7 @@ Examples:
   quipu learn                       list all lessons
   quipu learn 3                     show lesson 3
   quipu learn or-set --seeds 500    show a lesson with more seeds
-  quipu learn or-set --exercise .   write the skeletons of its exercise, in Rust and Python
+  quipu new or-set --lang go        solve its exercise in your own editor
   quipu learn --pages lessons       write all lessons as pages; open lessons/index.html
   quipu learn --html site           write the course for a web server
   quipu learn --open or-set         open one page of the course, or a shared link
@@ -77,10 +79,10 @@ impl LearnCommand {
         if self.open.is_some() || self.html.is_some() {
             return self.course();
         }
-        let mut chosen = self.lessons.iter().map(|name| lesson(name)).collect::<Result<Vec<_>, _>>()?;
         if let Some(folder) = &self.exercise {
-            return exercises(&chosen, folder);
+            return exercises(&self.lessons, folder);
         }
+        let mut chosen = self.lessons.iter().map(|name| lesson(name)).collect::<Result<Vec<_>, _>>()?;
         let progress = Progress::of_user(!self.no_progress);
         if chosen.is_empty() && !self.all && self.pages.is_none() {
             list(&progress);
@@ -109,7 +111,9 @@ impl LearnCommand {
             let report = report.map_err(Exit::crash)?;
             if self.all || self.pages.is_none() {
                 let paint = Paint::of_stdout();
-                plain::report(lesson, &report, text_width(), &|text| paint.bold(text)).iter().for_each(say);
+                plain::report(lesson, &report, text_width(), &|text| paint.bold(text), &program_name())
+                    .iter()
+                    .for_each(say);
                 say("");
             }
             if report.claims.iter().all(|claim| claim.holds) {
@@ -158,17 +162,21 @@ impl LearnCommand {
 const SITE_MARK: &str = "skeletons";
 
 fn lesson(name: &str) -> Result<&'static Lesson, Exit> {
-    find(name).ok_or_else(|| Exit::usage(format!("there is no lesson `{name}`; `quipu learn` lists them")))
+    find(name).ok_or_else(|| {
+        Exit::usage(format!("there is no lesson `{name}`; `{} learn` lists them", program_name()))
+    })
 }
 
 fn list(progress: &Progress) {
-    let done = progress.done();
+    let mut done = progress.done();
+    done.extend(progress.solved());
     plain::index(text_width(), &|name| done.contains(name)).iter().for_each(say);
     say("");
     let quipu = program_name();
     say(format!(
         "`{quipu} learn NAME` shows a lesson. `{quipu} learn --open` opens the course in the browser."
     ));
+    say(format!("`{quipu} new` lists the tasks, which you can also solve in your own editor."));
 }
 
 /// Writes the site. Prints the claims that were not confirmed, and the path of the index.
@@ -189,23 +197,56 @@ fn all_shown(reports: &[(&Lesson, Report)]) -> bool {
     reports.iter().all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
 }
 
-fn exercises(chosen: &[&Lesson], folder: &Path) -> Result<u8, Exit> {
-    if chosen.is_empty() {
+/// Writes a project in Rust and one in Python for each lesson or task. The learner's files are in `folder` itself.
+fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
+    if names.is_empty() {
         return Err(Exit::usage("--exercise needs the name of a lesson"));
     }
-    for lesson in chosen {
-        let skeleton = lesson.skeleton;
-        for (ending, text) in [("rs", skeleton.rust()), ("py", skeleton.python())] {
-            let path = folder.join(format!("{}.{ending}", skeleton.name()));
-            if path.exists() {
-                return Err(Exit::usage(format!("{} already exists and was not changed", path.display())));
-            }
-            write(&path, text)?;
-            make_executable(&path, ending)?;
-            say(format!("wrote {}", path.display()));
+    for name in names {
+        let (id, stem) = match quipu_lessons::task::find(name) {
+            Some(task) if find(name).is_none() => (task.id, task.id),
+            _ => lesson(name).map(|lesson| (lesson.exercise(), lesson.file_stem))?,
+        };
+        let exercise = Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
+        let [rust, python] =
+            [Language::Rust, Language::Python].map(|language| Project::in_parent(folder, exercise, language));
+        let [rust_file, python_file] = ["rs", "py"].map(|extension| format!("{stem}.{extension}"));
+        for path in [&folder.join(&rust_file), &folder.join(&python_file), &rust.directory, &python.directory]
+        {
+            refuse_existing(path)?;
+        }
+
+        rust.create()?;
+        rust.expose_source(&rust_file, "", "")?;
+        python.create()?;
+        python.expose_source(&python_file, "#!/usr/bin/env python3\n", &launcher(&python))?;
+
+        page::print_exercise(&python)?;
+        for (project, file) in [(rust, rust_file), (python, python_file)] {
+            say(format!("wrote {}", folder.join(file).display()));
+            say(format!("    check it with: {}", project.check_command(&["--watch"])));
         }
     }
     Ok(0)
+}
+
+/// Returns the lines that let a Python file beside its project run as a program.
+fn launcher(project: &Project) -> String {
+    let name = project.directory.file_name().unwrap_or_default().display();
+    format!(
+        r#"
+
+# Starts the runtime, so that this file is a program for `quipu test --bin`.
+if __name__ == "__main__":
+    import pathlib, sys
+
+    sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "{name}/runtime"))
+    from member import ServiceError
+    from stdio import serve
+
+    serve(lambda: node)
+"#
+    )
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Exit> {
@@ -214,15 +255,4 @@ fn write(path: &Path, text: &str) -> Result<(), Exit> {
         fs::create_dir_all(folder).map_err(failed)?;
     }
     fs::write(path, text).map_err(failed)
-}
-
-/// Makes a Python script executable.
-fn make_executable(path: &Path, ending: &str) -> Result<(), Exit> {
-    #[cfg(unix)]
-    if ending == "py" {
-        use std::os::unix::fs::PermissionsExt;
-        let failed = |error| Exit::usage(format!("cannot make {} executable: {error}", path.display()));
-        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).map_err(failed)?;
-    }
-    Ok(())
 }

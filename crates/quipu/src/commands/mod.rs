@@ -2,10 +2,12 @@
 
 mod analyze;
 mod challenge;
+mod check;
 mod compare;
 mod demo;
 mod explore;
 mod learn;
+mod new;
 mod node;
 mod overview;
 mod rates;
@@ -62,6 +64,8 @@ pub enum Command {
     Rates(rates::RatesCommand),
     Search(search::SearchCommand),
     Learn(learn::LearnCommand),
+    New(new::NewCommand),
+    Check(check::CheckCommand),
     Compare(compare::CompareCommand),
     Node(node::NodeCommand),
 }
@@ -94,6 +98,8 @@ impl Cli {
             Command::Rates(command) => command.run()?,
             Command::Search(command) => command.run()?,
             Command::Learn(command) => command.run()?,
+            Command::New(command) => command.run()?,
+            Command::Check(command) => command.run()?,
             Command::Compare(command) => command.run()?,
             Command::Node(command) => return command.run(),
         };

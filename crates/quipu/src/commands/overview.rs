@@ -7,7 +7,7 @@ use super::Command;
 
 /// The headings and their commands, in the order of the page.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Learn", &["learn", "challenge", "demo", "compare"]),
+    ("Learn", &["learn", "new", "check", "challenge", "demo", "compare"]),
     ("Test distributed systems", &["test", "explore", "replay", "analyze", "search", "rates", "node"]),
     ("Run the server", &["serve", "import", "backup", "repair", "token"]),
     ("Operate a cluster", &["members", "doctor", "forget", "home", "move"]),
@@ -17,6 +17,8 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   # Open the course in the browser
   quipu learn --open
+  # Solve its first task in your own editor
+  quipu new lost-update --lang go
   # Test your solution of a Gossip Glomers challenge
   quipu challenge 4 --bin ./my-counter
   # Test a built-in counter under network partitions

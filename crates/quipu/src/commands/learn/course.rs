@@ -55,7 +55,8 @@ pub(super) fn place(page: &str, link: &str) -> Result<String, Exit> {
     let (_, tasks, _) = split(page)?;
     if !is_link && !tasks.contains(&format!("\"name\":\"{place}\"")) {
         return Err(Exit::usage(format!(
-            "there is no lesson or task `{link}`; `quipu learn` lists the lessons, and a link contains a `#`"
+            "there is no lesson or task `{link}`; `{} learn` lists the lessons, and a link contains a `#`",
+            crate::test_flags::program_name()
         )));
     }
     Ok(format!("#/{}", place.trim_start_matches('/')))

@@ -1,0 +1,11 @@
+//! The course in the terminal: the parts of `quipu new` and `quipu check`.
+//!
+//! A [`project`] is a directory with one exercise in one language. [`toolchain`] builds it, [`judge`] gives the verdict,
+//! and [`watch`] repeats both after each save. [`page`] prints exercises, and [`progress`] records the solved ones.
+
+pub(crate) mod judge;
+pub(crate) mod page;
+pub(crate) mod progress;
+pub(crate) mod project;
+pub(crate) mod toolchain;
+pub(crate) mod watch;

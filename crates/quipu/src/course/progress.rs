@@ -1,0 +1,77 @@
+//! The completed lessons and solved exercises: one per line, in a file in the user's state folder.
+//!
+//! A lesson's line is its name. An exercise's line is `solved` and its id.
+//! If the file cannot be read or written, the list is empty and no error is reported.
+
+use std::collections::BTreeSet;
+use std::env::var_os;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use quipu_lessons::task::{self, Exercise};
+
+const SOLVED: &str = "solved ";
+
+/// The file with the list. None if completed lessons are not recorded.
+pub(crate) struct Progress(Option<PathBuf>);
+
+impl Progress {
+    /// In `$XDG_STATE_HOME/quipu`, or `~/.local/state/quipu`.
+    pub(crate) fn of_user(wanted: bool) -> Self {
+        let given = var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        let state = given.or_else(|| Some(Path::new(&var_os("HOME")?).join(".local/state")));
+        Self(state.filter(|_| wanted).map(|state| state.join("quipu").join("lessons")))
+    }
+
+    /// The lines of the file, among them the names of the completed lessons.
+    pub(crate) fn done(&self) -> BTreeSet<String> {
+        let text = self.0.as_ref().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    /// The ids of the solved exercises.
+    pub(crate) fn solved(&self) -> BTreeSet<String> {
+        self.done().iter().filter_map(|line| line.strip_prefix(SOLVED)).map(str::to_owned).collect()
+    }
+
+    /// Returns the first unsolved exercise after `current`, or else the first one before it.
+    pub(crate) fn next(&self, current: Option<Exercise>) -> Option<Exercise> {
+        let (solved, current) = (self.solved(), current.map(Exercise::id));
+        let is_current = |exercise: &Exercise| Some(exercise.id()) == current;
+        let later = Exercise::all().skip_while(|exercise| !is_current(exercise));
+        later
+            .chain(Exercise::all())
+            .find(|exercise| !is_current(exercise) && !solved.contains(&exercise.id()))
+    }
+
+    /// The numbers of solved tasks and challenges, as a sentence.
+    pub(crate) fn summary(&self) -> String {
+        let solved = self.solved();
+        let all = Exercise::all().filter(|exercise| solved.contains(&exercise.id())).count();
+        let tasks = task::all().iter().filter(|task| solved.contains(task.id)).count();
+        let (task_count, count) = (task::all().len(), Exercise::all().count());
+        format!(
+            "Solved: {tasks} of {task_count} tasks, {} of {} challenges.",
+            all - tasks,
+            count - task_count
+        )
+    }
+
+    /// Records a solved exercise.
+    pub(crate) fn note_solved(&self, exercise: Exercise) {
+        self.note(&format!("{SOLVED}{}", exercise.id()));
+    }
+
+    /// Records a lesson whose claims were all confirmed.
+    pub(crate) fn note(&self, name: &str) {
+        let Some(path) = &self.0 else { return };
+        if !self.done().contains(name) {
+            // Appending loses no line of a command that runs at the same time.
+            let append = |mut file: File| file.write_all(format!("{name}\n").as_bytes());
+            // The command itself has succeeded, so a write error is ignored.
+            let _ = path.parent().map(fs::create_dir_all);
+            let _ = File::options().create(true).append(true).open(path).and_then(append);
+        }
+    }
+}
