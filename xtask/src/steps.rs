@@ -112,6 +112,8 @@ const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
         &[], determinism::check_release),
     step("lessons", "Run every lesson of `quipu learn`; check figures, claims and site", &[], lessons::check),
+    step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
+        &[GO, NODE, PYTHON], projects),
     step("full-course", "All tests of the course: every program in every task, and Firefox",
         &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM),
             Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),
@@ -238,6 +240,12 @@ fn laws(root: &Path) -> Result<(), String> {
     tests.args(["test", "--release", "--package", "quipu-crdt", "--all-features"]);
     tests.args(["--test", "laws", "--test", "cases", "--", "--nocapture"]);
     run(tests.env("QUIPU_LAWS_SEARCH", "long").env("QUIPU_LAWS_EXECUTIONS", "1000"))
+}
+
+fn projects(root: &Path) -> Result<(), String> {
+    let mut tests = cargo(root);
+    tests.args(["test", "--release", "--package", "quipu", "--test", "cli"]);
+    run(tests.args(["--", "--ignored", "every_starter_fails_and_every_solution_passes"]))
 }
 
 /// Runs the searches for failures of the built-in nodes, and of sites, for longer.

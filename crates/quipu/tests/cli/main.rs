@@ -15,6 +15,7 @@ mod learning;
 #[cfg(feature = "server")]
 mod manual;
 mod programs;
+mod projects;
 mod released;
 mod searching;
 #[cfg(feature = "server")]
