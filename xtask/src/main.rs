@@ -27,6 +27,7 @@ mod end_to_end;
 mod engines;
 mod example;
 mod failover;
+mod format;
 mod fuzz;
 mod growth;
 #[expect(clippy::disallowed_methods, reason = "it waits for real processes")]

@@ -86,7 +86,7 @@ const TEST: &[Step] = &[
 /// The longest steps come first, so that the last ones end together.
 #[rustfmt::skip]
 const CHECK: &[Step] = &[
-    step("format", "cargo fmt --check", &[], format),
+    step("format", "rustfmt, and gofmt on the course", &[GO], crate::format::check),
     step("workflows", "actionlint on .github/workflows", &[Tool::Conda("actionlint")], workflows),
     step("clippy", "Clippy on all targets, with all features and with none", &[], clippy),
     step("course", "Build the course, and test it in Node and Chromium",
@@ -170,17 +170,6 @@ pub(crate) fn select(default: Suite, words: &[&str]) -> Result<Vec<(Suite, Step)
         is_selected || step.name == BUILD.name
     });
     Ok(steps)
-}
-
-/// The manifests of the workspace, and of the others in this repository.
-const WORKSPACES: [&str; 5] =
-    ["Cargo.toml", "bench/Cargo.toml", "fuzz/Cargo.toml", "npm/Cargo.toml", "web/bindgen/Cargo.toml"];
-
-fn format(root: &Path) -> Result<(), String> {
-    WORKSPACES.iter().try_for_each(|manifest| {
-        let directory = root.join(manifest).with_file_name("");
-        run(cargo(&directory).args(["fmt", "--check"]))
-    })
 }
 
 fn workflows(root: &Path) -> Result<(), String> {
