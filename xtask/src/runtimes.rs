@@ -1,11 +1,12 @@
 //! Step `runtimes`: tests the hosts of virtual time that need a compiler, which are those for Go and Rust.
+//! It also takes one task of the course in each language; the step `projects` takes all.
 
 use std::fs;
 use std::path::Path;
 
 use crate::command::{cargo, run, run_quietly};
 use crate::steps::QUIPU;
-use crate::tools;
+use crate::{rust_tests, tools};
 
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
 const OUTPUT: &str = "target/xtask/runtimes";
@@ -20,7 +21,8 @@ const ESCAPES: [(&str, &str); 4] = [
 
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     check_go(root)?;
-    check_rust(root)
+    check_rust(root)?;
+    run(rust_tests::runner(root)?.arg("a_task_is_solved_in_every_language"))
 }
 
 fn check_go(root: &Path) -> Result<(), String> {

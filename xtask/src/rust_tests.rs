@@ -67,6 +67,13 @@ pub(crate) fn runner(root: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
+/// Returns a command that runs the ignored command-line tests, however long they take. Further arguments are filters.
+pub(crate) fn runner_without_timeout(root: &Path) -> Result<Command, String> {
+    let mut command = cargo_test(root);
+    command.args(["--test", "cli", "--", "--ignored", "--nocapture"]).env("PATH", path_with_tools(root)?);
+    Ok(command)
+}
+
 /// `cargo test` for the whole workspace. Every such command shares one build.
 pub(crate) fn cargo_test(root: &Path) -> Command {
     let mut command = cargo(root);

@@ -101,7 +101,8 @@ const CHECK: &[Step] = &[
         &[], readme::check_first_run),
     step("promises", "Compare public items, flags, settings and npm classes with each release", &[], promises),
     step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check),
-    step("runtimes", "Run a Go and a Rust program in virtual time", &[GO, NODE], runtimes::check),
+    step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
+        &[GO, NODE, PYTHON], runtimes::check),
     step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
         releases::TOOLS, releases::check_upgrades),
     step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
@@ -232,9 +233,7 @@ fn laws(root: &Path) -> Result<(), String> {
 }
 
 fn projects(root: &Path) -> Result<(), String> {
-    let mut tests = cargo(root);
-    tests.args(["test", "--release", "--package", "quipu", "--test", "cli"]);
-    run(tests.args(["--", "--ignored", "every_starter_fails_and_every_solution_passes"]))
+    run(rust_tests::runner_without_timeout(root)?.arg("every_starter_fails_and_every_solution_passes"))
 }
 
 /// Runs the searches for failures of the built-in nodes, and of sites, for longer.

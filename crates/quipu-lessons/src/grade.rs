@@ -50,6 +50,9 @@ pub use verdict::{Grade, Verdict};
 /// The number of test runs for a program. Scenes catch the taught mistakes that so few runs could miss.
 pub const PROGRAM_RUNS: u64 = 20;
 
+/// The stage in which a failing run is made short. Ending it early keeps the verdict.
+pub const SHRINKING: &str = "shrinking the failure";
+
 /// The progress of [`grade`].
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
@@ -119,7 +122,7 @@ fn decide(
         }
 
         let failure = shortest(subject, &options, &mut |effort| {
-            watch(Progress { stage: "shrinking the failure", done: effort.runs, total: 0 })
+            watch(Progress { stage: SHRINKING, done: effort.runs, total: 0 })
         })?;
         return Ok(Verdict::Wrong(Box::new(failure.ok_or_else(unrepeatable)?)));
     }

@@ -3,6 +3,7 @@
 //! [`Site`] is a list of files by name; the caller writes them. The pictures are the diagrams of the harness, in
 //! separate files so that they can be used elsewhere.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crate::figures::Table;
@@ -23,12 +24,7 @@ impl Site {
     pub fn new(reports: &[(&Lesson, Report)]) -> Self {
         let mut site = Self::default();
         site.file("style.css", STYLE.into());
-        for exercise in Exercise::all() {
-            for language in Language::ALL {
-                let Some(start) = exercise.start(language) else { continue };
-                site.file(&starter_address(&exercise.id(), language), start.into());
-            }
-        }
+        site.files.extend(starters());
         let given: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
         for (index, (lesson, report)) in reports.iter().enumerate() {
             let neighbours =
@@ -53,6 +49,24 @@ impl Site {
 
 fn address(lesson: &Lesson) -> String {
     format!("{:02}-{}.html", lesson.number, lesson.name)
+}
+
+/// Returns the starters by address: under the ids of their exercises, and under the file names of `learn --exercise`.
+fn starters() -> BTreeMap<String, String> {
+    let by_id = Exercise::all().map(|exercise| (exercise.id(), exercise, &Language::ALL[..]));
+    let by_stem = LESSONS.iter().filter_map(|lesson| {
+        let languages = &[Language::Rust, Language::Python][..];
+        Some((lesson.file_stem.to_owned(), Exercise::find(lesson.exercise())?, languages))
+    });
+
+    let mut starters = BTreeMap::new();
+    for (name, exercise, languages) in by_id.chain(by_stem) {
+        for &language in languages {
+            let Some(start) = exercise.start(language) else { continue };
+            starters.entry(starter_address(&name, language)).or_insert_with(|| start.to_owned());
+        }
+    }
+    starters
 }
 
 fn starter_address(exercise: &str, language: Language) -> String {
@@ -237,26 +251,17 @@ impl<'a> Page<'a> {
         let id = self.lesson.exercise();
         self.put(format_args!(
             "<p>These commands write a project in <code>go</code>, <code>rust</code>, <code>python</code> or \
-             <code>js</code>, print its task, and check your program:</p>
-\
-             <pre><code>quipu new {id} --lang python DIR
-quipu check DIR</code></pre>
-"
+             <code>js</code>, print its task, and check your program:</p>\n\
+             <pre><code>quipu new {id} --lang python DIR\nquipu check DIR</code></pre>\n"
         ));
         if !self.is_part {
             let links = Language::ALL
                 .map(|language| format!("<a href='{}'>{language}</a>", starter_address(id, language)));
-            self.put(format_args!(
-                "<p>The starter: {}.</p>
-",
-                links.join(", ")
-            ));
+            self.put(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
         }
         if let Some(extension) = &report.extension {
             self.put(format_args!(
-                "<p>Then go further. {}</p>
-<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>
-",
+                "<p>Then go further. {}</p>\n<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
                 inline(&extension.task),
                 escape(extension.judge)
             ));

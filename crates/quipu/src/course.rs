@@ -3,6 +3,8 @@
 //! A [`project`] is a directory with one exercise in one language. [`toolchain`] builds it, [`judge`] gives the verdict,
 //! and [`watch`] repeats both after each save. [`page`] prints exercises, and [`progress`] records the solved ones.
 
+mod cargo;
+mod child;
 pub(crate) mod judge;
 pub(crate) mod page;
 pub(crate) mod progress;

@@ -14,7 +14,7 @@ fn merge_likes(a: &Counts, b: &Counts) -> Counts {
     let mut merged = a.clone();
     for (node, &count) in b {
         let known = merged.entry(node.clone()).or_default();
-        *known += count;
+        *known = known.wrapping_add(count);
     }
     merged
 }
@@ -92,10 +92,14 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
         }
         Event::Merge { counts } => state.counts = merge_likes(&state.counts, &counts),
         Event::Add { delta } => {
-            *state.counts.entry(cx.me().to_owned()).or_default() += delta;
+            let own = state.counts.entry(cx.me().to_owned()).or_default();
+            *own = own.wrapping_add(delta);
             cx.reply(json!({"type": "add_ok"}));
         }
-        Event::Read => cx.reply(json!({"type": "read_ok", "value": state.counts.values().sum::<i64>()})),
+        Event::Read => {
+            let total = state.counts.values().copied().fold(0, i64::wrapping_add);
+            cx.reply(json!({"type": "read_ok", "value": total}));
+        }
         // The check of the laws calls the merges with this request.
         Event::Combine(operands) => {
             let value = match operands {

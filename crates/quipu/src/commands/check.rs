@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::course::judge::Settings;
 use crate::course::project::Project;
 use crate::course::{judge, page, watch};
 use crate::exit::Exit;
@@ -35,15 +36,27 @@ pub struct CheckCommand {
     /// Print the result as JSON
     #[arg(long, group = "mode")]
     json: bool,
+    /// Number of seeds to run; a task counts as solved from 20 on [default: 20 for a task, 1 for a challenge]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    seeds: Option<u64>,
+    /// Show the failing run of a task at once, without making it short
+    #[arg(long)]
+    no_shrink: bool,
 }
 
 const EXAMPLES: &str = "\
 Examples:
+  # Check the project in the current directory
   quipu check
+  # Check a project after each save
   quipu check lost-update-go --watch
+  # Get a hint, or go on to the next exercise
   quipu check --hint
+  quipu check --next
+  # Look harder for a rare failure
+  quipu check --seeds 500
 
-Exit codes of a check: 0 solved, 1 not solved, 130 interrupted, 254 usage error, 255 crash.";
+Exit codes: 0 solved, 1 not solved, 2 too few seeds, 130 interrupted, 254 usage error, 255 crash.";
 
 impl CheckCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
@@ -59,21 +72,24 @@ impl CheckCommand {
             judge::start_next(&project)?.iter().for_each(page::print_first_steps);
         } else {
             interrupt::listen_with_sigterm();
-            let is_solved = if self.watch { watch::watch(project)? } else { self.check_once(&project)? };
-            return Ok(interrupt::code(u8::from(!is_solved)));
+            let settings = Settings { seeds: self.seeds, shrinks: !self.no_shrink, as_json: self.json };
+            let code =
+                if self.watch { watch::watch(project, settings)? } else { check_once(&project, settings)? };
+            return Ok(interrupt::code(code));
         }
         Ok(0)
     }
+}
 
-    fn check_once(&self, project: &Project) -> Result<bool, Exit> {
-        let outcome = judge::check(project, self.json, &|| false)?;
-        if self.json {
-            say(format!("{:#}", outcome.to_json(project)));
-        } else if !interrupt::is_asked() {
-            outcome.print(project);
-            let (name, flag) = if outcome.is_solved() { ("Next", "--next") } else { ("Hint", "--hint") };
+fn check_once(project: &Project, settings: Settings) -> Result<u8, Exit> {
+    let outcome = judge::check(project, settings, &|| false)?;
+    if settings.as_json {
+        say(format!("{:#}", outcome.to_json(project)));
+    } else {
+        outcome.print(project);
+        if let Some((name, flag)) = outcome.next_step() {
             say(format!("{name}: {}", project.check_command(&[flag])));
         }
-        Ok(outcome.is_solved())
     }
+    Ok(outcome.code())
 }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, fs};
 
 use quipu_harness::check::Validity;
 use quipu_harness::history::Challenge;
@@ -15,30 +15,52 @@ use serde_json::{Value as Json, json};
 
 use super::progress::Progress;
 use super::project::{Project, failed};
-use super::{page, toolchain};
+use super::{child, page, toolchain};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, Paint, say};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The settings of a check.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    /// The number of seeds, if not the usual one.
+    pub(crate) seeds: Option<u64>,
+    /// True if the failure of a task is made short.
+    pub(crate) shrinks: bool,
+    /// True if a challenge reports in JSON, and prints nothing.
+    pub(crate) as_json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    Solved,
+    /// The program passes, but with too few seeds.
+    Unconfirmed,
+    Failed,
+    DoesNotBuild,
+    Interrupted,
+}
+
 /// The result of a check.
 pub(crate) struct Outcome {
-    /// `solved`, `failed`, `does-not-build` or `interrupted`.
-    result: &'static str,
+    status: Status,
     lines: Vec<String>,
     /// The report of `quipu challenge --json`.
     challenge: Json,
 }
 
-/// Checks a project, and records it if it is solved. `stop` is asked between the runs of a task.
-pub(crate) fn check(project: &Project, as_json: bool, stop: &dyn Fn() -> bool) -> Result<Outcome, Exit> {
+/// Checks a project, and records it if it is solved. `stop` is asked between runs, and can end the check.
+pub(crate) fn check(project: &Project, settings: Settings, stop: &dyn Fn() -> bool) -> Result<Outcome, Exit> {
     toolchain::find(project.language).map_err(Exit::usage)?;
-    let outcome = match (build(project), project.exercise) {
-        _ if interrupt::is_asked() => Outcome::of("interrupted", Vec::new()),
-        (Err(printed), _) => Outcome::of("does-not-build", printed.lines().map(str::to_owned).collect()),
-        (Ok((_, runtime)), Exercise::Task(task)) => check_task(project, task, runtime, stop)?,
-        (Ok((program, _)), Exercise::Challenge(challenge)) => check_challenge(challenge, &program, as_json)?,
+    let outcome = match (toolchain::build(project), project.exercise) {
+        _ if interrupt::is_asked() => Outcome::of(Status::Interrupted, Vec::new()),
+        (Err(printed), _) => Outcome::of(Status::DoesNotBuild, printed.lines().map(str::to_owned).collect()),
+        (Ok((_, runtime)), Exercise::Task(task)) => check_task(project, task, runtime, settings, stop)?,
+        (Ok((program, _)), Exercise::Challenge(challenge)) => {
+            check_challenge(challenge, &program, settings, stop)?
+        }
     };
     if outcome.is_solved() {
         Progress::of_user(true).note_solved(project.exercise);
@@ -46,39 +68,32 @@ pub(crate) fn check(project: &Project, as_json: bool, stop: &dyn Fn() -> bool) -
     Ok(outcome)
 }
 
-fn build(project: &Project) -> Result<(std::path::PathBuf, Runtime), String> {
-    thread::scope(|scope| {
-        let building = scope.spawn(|| toolchain::build(project));
-        let mut line = LiveLine::new();
-        while !building.is_finished() {
-            line.tell(|| format!("building {}", project.source().display()));
-            thread::park_timeout(Duration::from_millis(20));
-        }
-        line.finish();
-        building.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
-}
-
 fn check_task(
     project: &Project,
     task: &Task,
     runtime: Runtime,
+    settings: Settings,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
     let rules = Rules::parse(task.json).map_err(Exit::crash)?;
     let subject = Subject::program(Program::new(runtime, STEP_TIMEOUT));
+    let seeds = settings.seeds.unwrap_or(grade::PROGRAM_RUNS);
     let mut line = LiveLine::new();
-    let grade = grade::grade(&subject, &rules, grade::PROGRAM_RUNS, &mut |progress| {
+    let grade = grade::grade(&subject, &rules, seeds, &mut |progress| {
         line.tell(|| match progress {
             grade::Progress { stage, done: 0, total: 0 } => stage.to_owned(),
-            grade::Progress { stage, done, total: 0 } => format!("{stage}: {done} runs"),
+            grade::Progress { stage, done, total: 0 } => format!("{stage}: run {done}"),
             grade::Progress { stage, done, total } => format!("{stage}: {done} of {total}"),
         });
-        if stop() { ControlFlow::Break(()) } else { interrupt::flow() }
+        let skips = !settings.shrinks && progress.stage == grade::SHRINKING;
+        if skips || stop() { ControlFlow::Break(()) } else { interrupt::flow() }
     });
     line.finish();
-    if interrupt::is_asked() || matches!(grade.verdict, Verdict::Interrupted) {
-        return Ok(Outcome::of("interrupted", Vec::new()));
+    if interrupt::is_asked() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
+        return Ok(Outcome::of(Status::Interrupted, Vec::new()));
+    }
+    if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
+        return Ok(Outcome::of(Status::Unconfirmed, Vec::new()));
     }
 
     let mut lines = grade.lines();
@@ -87,43 +102,79 @@ fn check_task(
         fs::write(&path, &failure.page).map_err(|error| failed("write", &path, &error))?;
         lines.extend([String::new(), format!("The diagram of this run is in {}.", path.display())]);
     }
-    Ok(Outcome::of(if grade.is_solved() { "solved" } else { "failed" }, lines))
+    Ok(Outcome::of(if grade.is_solved() { Status::Solved } else { Status::Failed }, lines))
 }
 
-/// Runs `quipu challenge`, which prints its own verdict unless `as_json` is set.
-fn check_challenge(challenge: Challenge, program: &Path, as_json: bool) -> Result<Outcome, Exit> {
+/// Runs `quipu challenge`, which prints its own verdict unless JSON is wanted.
+fn check_challenge(
+    challenge: Challenge,
+    program: &Path,
+    settings: Settings,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, Exit> {
     let unstarted = |error| Exit::crash(format!("cannot start `quipu challenge`: {error}"));
     let mut command = Command::new(env::current_exe().map_err(unstarted)?);
     command.args(["challenge", &challenge.to_string(), "--virtual", "--bin"]).arg(program);
-    command.args(as_json.then_some("--json")).stdin(Stdio::null()).stderr(Stdio::inherit());
-    let stdout = if as_json { Stdio::piped() } else { Stdio::inherit() };
-    let output = command.stdout(stdout).output().map_err(unstarted)?;
-    let result = match output.status.code() {
-        Some(0) => "solved",
-        _ if interrupt::is_asked() => "interrupted",
-        _ => "failed",
+    command.args(settings.seeds.map(|seeds| format!("--seeds={seeds}")));
+    if settings.as_json {
+        command.arg("--json").stdout(Stdio::piped());
+    }
+
+    let output = child::run(&mut command, &|| stop() || interrupt::is_asked()).map_err(unstarted)?;
+    let Some(output) = output.filter(|_| !interrupt::is_asked()) else {
+        return Ok(Outcome::of(Status::Interrupted, Vec::new()));
     };
     Ok(Outcome {
-        result,
+        status: if output.status.success() { Status::Solved } else { Status::Failed },
         lines: Vec::new(),
         challenge: serde_json::from_slice(&output.stdout).unwrap_or_default(),
     })
 }
 
 impl Outcome {
-    const fn of(result: &'static str, lines: Vec<String>) -> Self {
-        Self { result, lines, challenge: Json::Null }
+    const fn of(status: Status, lines: Vec<String>) -> Self {
+        Self { status, lines, challenge: Json::Null }
     }
 
     pub(crate) fn is_solved(&self) -> bool {
-        self.result == "solved"
+        self.status == Status::Solved
+    }
+
+    /// True if the check has ended before its verdict.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.status == Status::Interrupted
+    }
+
+    /// The flag of the command that helps next, and a word for it.
+    pub(crate) const fn next_step(&self) -> Option<(&'static str, &'static str)> {
+        match self.status {
+            Status::Solved => Some(("Next", "--next")),
+            Status::Failed => Some(("Hint", "--hint")),
+            Status::Unconfirmed | Status::DoesNotBuild | Status::Interrupted => None,
+        }
+    }
+
+    /// The exit code: 2 stands for an unknown result, as in `quipu test`.
+    pub(crate) const fn code(&self) -> u8 {
+        match self.status {
+            Status::Solved => 0,
+            Status::Unconfirmed => 2,
+            Status::Failed | Status::DoesNotBuild | Status::Interrupted => 1,
+        }
     }
 
     pub(crate) fn to_json(&self, project: &Project) -> Json {
+        let result = match self.status {
+            Status::Solved => "solved",
+            Status::Unconfirmed => "unconfirmed",
+            Status::Failed => "failed",
+            Status::DoesNotBuild => "does-not-build",
+            Status::Interrupted => "interrupted",
+        };
         json!({
             "exercise": project.exercise.id(),
             "language": project.language.name(),
-            "result": self.result,
+            "result": result,
             "lines": self.lines,
             "challenge": self.challenge,
         })
@@ -131,18 +182,24 @@ impl Outcome {
 
     /// Prints the verdict. A solved exercise also gets its explanation and the learner's progress.
     pub(crate) fn print(&self, project: &Project) {
-        if self.result == "interrupted" {
-            return;
-        }
+        let (paint, label) = (Paint::of_stdout(), project.exercise.label());
+        let reason = match self.status {
+            Status::Interrupted => return,
+            Status::Unconfirmed => {
+                let seeds = grade::PROGRAM_RUNS;
+                return say(format!("No failure was found. Solving {label} takes at least {seeds} seeds."));
+            }
+            Status::DoesNotBuild => ": the program does not build",
+            Status::Solved | Status::Failed => "",
+        };
         self.lines.iter().for_each(say);
         say("");
-        let (paint, label) = (Paint::of_stdout(), project.exercise.label());
         if !self.is_solved() {
-            let reason = if self.result == "does-not-build" { ": the program does not build" } else { "" };
             return say(
                 paint.coloured(Validity::Invalid, &format!("You have not solved {label} yet{reason}."))
             );
         }
+
         for (heading, name) in [("Why it works", "Solution"), ("Limits", "Limits")] {
             page::print(&page::section(heading, project.exercise.text().section(name).as_deref()));
         }

@@ -14,6 +14,9 @@ use crate::test_flags::{as_typed, program_name};
 
 const MARKER: &str = "quipu.json";
 
+/// Some editors on Windows begin a file with this.
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
 /// Directories that builds and runs create, besides the hidden ones.
 const GENERATED: [&str; 4] = ["__pycache__", "node_modules", "store", "target"];
 
@@ -50,7 +53,8 @@ impl Project {
         let marker = directory.join(MARKER);
         let text = fs::read(&marker).map_err(|error| failed("read", &marker, &error))?;
 
-        let json: Json = serde_json::from_slice(&text).unwrap_or_default();
+        let text = text.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&text);
+        let json: Json = serde_json::from_slice(text).unwrap_or_default();
         let exercise = json["exercise"].as_str().and_then(Exercise::find);
         let language = Language::ALL.into_iter().find(|language| json["language"] == language.name());
         let (exercise, language) = exercise.zip(language).ok_or_else(|| {

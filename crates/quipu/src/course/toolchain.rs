@@ -1,15 +1,28 @@
 //! Finds a language's tools, and builds a project with them.
 
-use std::io::{IsTerminal, stderr};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use quipu_harness::world::lockstep::Runtime;
 use quipu_lessons::task::Language;
-use serde_json::Value as Json;
 
 use super::project::Project;
-use crate::terminal::complain;
+use super::{cargo, child};
+use crate::interrupt;
+use crate::terminal::{LiveLine, complain, present};
+
+/// The time that a tool has to print its version.
+const VERSION_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The time for a whole build, which may download and compile dependencies.
+const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// Compiles a file without running it, and reports an error without a traceback.
+const PYTHON_SYNTAX_CHECK: &str =
+    "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
 
 /// A program, the argument that prints its version, the oldest version that works, and its source.
 struct Tool(&'static str, &'static str, [u32; 2], &'static str);
@@ -29,10 +42,13 @@ pub(crate) fn find(language: Language) -> Result<(), String> {
         Language::JavaScript => &[NODE],
     };
     for Tool(name, argument, oldest @ [major, minor], source) in tools {
-        let problem = match Command::new(name).arg(argument).stdin(Stdio::null()).output() {
+        let (mut command, began) = (Command::new(name), present());
+        command.arg(argument).stdout(Stdio::piped()).stderr(Stdio::null());
+        let problem = match child::run(&mut command, &|| began.elapsed() > VERSION_TIMEOUT) {
             Err(_) => "is not on the PATH",
-            Ok(output) if !output.status.success() => "does not run",
-            Ok(output) if version(&output.stdout).is_some_and(|found| found < *oldest) => "is too old",
+            Ok(None) => "does not answer",
+            Ok(Some(output)) if !output.status.success() => "does not run",
+            Ok(Some(output)) if version(&output.stdout).is_some_and(|found| found < *oldest) => "is too old",
             Ok(_) => continue,
         };
         return Err(format!(
@@ -49,52 +65,128 @@ fn version(printed: &[u8]) -> Option<[u32; 2]> {
     Some([numbers.next()?, numbers.next()?])
 }
 
-/// Builds a project. Returns its path for `--bin`, and its runtime. The error is the compiler's output.
-pub(super) fn build(project: &Project) -> Result<(PathBuf, Runtime), String> {
-    let source = project.language.source_path();
-    let program = match project.language {
-        Language::Go => project.directory.clone(),
-        Language::Rust => build_rust(project)?,
-        Language::Python => {
-            compile(project, "python3", &["-X", "pycache_prefix=.quipu/python", "-m", "py_compile", source])?;
-            project.path("runtime/main.py")
-        }
-        Language::JavaScript => {
-            compile(project, "node", &["--check", source])?;
-            project.path("runtime/main.js")
+/// A program's path for `--bin` and its runtime, or the compiler's output.
+pub(super) type Built = Result<(PathBuf, Runtime), String>;
+
+/// Builds a project, and shows the progress.
+pub(super) fn build(project: &Project) -> Built {
+    let (news, received) = mpsc::channel();
+    let (build, began) = (Build { project: project.clone(), began: present(), news }, present());
+    // The build has its own thread, because the harness waits for Go, and `cargo` for a lock, without a timeout.
+    thread::spawn(move || build.news.send(News::Ended(Box::new(build.prepare()))));
+
+    let mut line = LiveLine::new();
+    let mut activity = format!("building {}", project.source().display());
+    let built = loop {
+        line.tell(|| format!("{activity}: {} s", began.elapsed().as_secs()));
+        match received.recv_timeout(Duration::from_millis(50)) {
+            Ok(News::Activity(text)) => activity = text,
+            Ok(News::Warnings(text)) => {
+                line.finish();
+                complain(text);
+                line = LiveLine::new();
+            }
+            Ok(News::Ended(built)) => break *built,
+            Err(RecvTimeoutError::Disconnected) => break Err("the build has crashed".into()),
+            Err(_) if interrupt::is_asked() => break Err("interrupted".into()),
+            // The thread gets the time to stop its compiler.
+            Err(_) if began.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => break Err(too_long()),
+            Err(_) => {}
         }
     };
-    // An error of the native compiler needs no remarks on WASI.
-    let native_error = || {
-        let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
-        (project.language == Language::Go).then(|| compile(project, "go", &arguments).err()).flatten()
-    };
-    let runtime = Runtime::prepare(&program, &[], &mut |_| {});
-    Ok((program, runtime.map_err(|error| native_error().unwrap_or_else(|| error.to_string()))?))
+    line.finish();
+    built
 }
 
-fn build_rust(project: &Project) -> Result<PathBuf, String> {
-    let has_colour = stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let colour = if has_colour { "--color=always" } else { "--color=never" };
-    // All projects have the same package name, so in a shared target directory Cargo would confuse their binaries.
-    let arguments =
-        ["build", "--quiet", "--target-dir=target", "--message-format=json-render-diagnostics", colour];
-    let messages = compile(project, "cargo", &arguments)?;
-    let executable = |line| Some(serde_json::from_str::<Json>(line).ok()?["executable"].as_str()?.into());
-    messages.lines().rev().find_map(executable).ok_or_else(|| "`cargo build` has built no program".into())
+fn too_long() -> String {
+    format!(
+        "the build has not ended within {} minutes; check the network and other running builds, and try again",
+        BUILD_TIMEOUT.as_secs() / 60
+    )
 }
 
-/// Runs a compiler, prints its warnings, and returns its stdout.
-fn compile(project: &Project, compiler: &str, arguments: &[&str]) -> Result<String, String> {
-    let output =
-        Command::new(compiler).args(arguments).current_dir(&project.directory).stdin(Stdio::null()).output();
-    let output = output.map_err(|error| format!("cannot run {compiler}: {error}"))?;
-    let diagnostics = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
-    if !output.status.success() {
-        return Err(diagnostics);
+/// A message from the thread of a build.
+enum News {
+    Activity(String),
+    Warnings(String),
+    Ended(Box<Built>),
+}
+
+/// A running build.
+pub(super) struct Build {
+    pub(super) project: Project,
+    began: Instant,
+    news: Sender<News>,
+}
+
+impl Build {
+    /// Replaces the text of the progress line.
+    pub(super) fn note(&self, activity: &str) {
+        // Sending fails only after the build was given up.
+        let _ = self.news.send(News::Activity(activity.to_owned()));
     }
-    if !diagnostics.is_empty() {
-        complain(diagnostics);
+
+    /// Returns a command that runs in the project.
+    pub(super) fn command(&self, compiler: &str) -> Command {
+        let mut command = Command::new(compiler);
+        command.current_dir(&self.project.directory).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
     }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+
+    /// Runs a compiler, prints its warnings, and returns its stdout.
+    pub(super) fn run(&self, command: &mut Command) -> Result<String, String> {
+        let output = child::run(command, &|| self.began.elapsed() > BUILD_TIMEOUT);
+        let output =
+            output.map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
+        let output = output.ok_or_else(too_long)?;
+
+        let diagnostics = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
+        if !output.status.success() {
+            return Err(diagnostics);
+        }
+        if !diagnostics.is_empty() {
+            let _ = self.news.send(News::Warnings(diagnostics));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn prepare(&self) -> Built {
+        let project = &self.project;
+        let source = project.language.source_path();
+        let program = match project.language {
+            Language::Go => project.directory.clone(),
+            Language::Rust => cargo::build(self)?,
+            Language::Python => {
+                let arguments = ["-c", PYTHON_SYNTAX_CHECK, source];
+                self.run(self.command("python3").args(arguments))?;
+                project.path("runtime/main.py")
+            }
+            Language::JavaScript => {
+                self.run(self.command("node").args(["--check", source]))?;
+                project.path("runtime/main.js")
+            }
+        };
+
+        // An error of the native compiler needs no remarks on WASI.
+        let native_error = || {
+            let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
+            (project.language == Language::Go).then(|| self.run(self.command("go").args(arguments)).err())?
+        };
+        let runtime = Runtime::prepare(&program, &[], &mut |activity| self.note(activity));
+        Ok((program, runtime.map_err(|error| native_error().unwrap_or_else(|| error.to_string()))?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_of_each_tool_is_read() {
+        assert_eq!(version(b"go version go1.21.3 linux/amd64"), Some([1, 21]));
+        assert_eq!(version(b"v20.20.2"), Some([20, 20]));
+        assert_eq!(version(b"cargo 1.85.0 (d73d2caf9 2024-12-31)"), Some([1, 85]));
+        assert_eq!(version(b"Python 3.9.1"), Some([3, 9]));
+        assert_eq!(version(b"unknown"), None);
+    }
 }

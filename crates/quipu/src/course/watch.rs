@@ -2,12 +2,15 @@
 
 use std::io::{Read, stdin};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, SystemTime};
 use std::{fs, thread};
 
 use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 
+use super::judge::Settings;
 use super::progress::Progress;
 use super::project::Project;
 use super::{judge, page};
@@ -18,27 +21,30 @@ use crate::terminal::{Paint, say};
 const POLL: Duration = Duration::from_millis(150);
 const KEYS: &str = "Save a file, or press  h: hint  t: task  r: run again  n: next  l: list  q: quit";
 
-/// Runs until the learner quits. Returns true if the last check has passed.
-pub(crate) fn watch(mut project: Project) -> Result<bool, Exit> {
+/// Runs until the learner quits. Returns the exit code of the last check.
+pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit> {
     let _mode = SingleKeys::enable();
-    let keys = read_keys();
-    let (mut checked, mut seen, mut is_solved) = (None, snapshot(&project), false);
-    while !interrupt::is_asked() {
+    let keys = Keys::read();
+    let (mut checked, mut seen, mut code) = (None, snapshot(&project), 1);
+    while !interrupt::is_asked() && !keys.has_quit() {
         // An editor may save in several steps, so wait until the files stay the same.
         let previous = std::mem::replace(&mut seen, snapshot(&project));
         if seen == previous && checked.as_ref() != Some(&seen) {
             say(Paint::of_stdout().bold(&format!("\nChecking {}\n", project.source().display())));
-            let outcome = judge::check(&project, false, &|| snapshot(&project) != seen)?;
+            let outcome =
+                judge::check(&project, settings, &|| keys.has_quit() || snapshot(&project) != seen)?;
             outcome.print(&project);
-            (checked, is_solved) = (Some(seen.clone()), outcome.is_solved());
-            say(KEYS);
+            code = outcome.code();
+            checked = (!outcome.is_interrupted()).then(|| seen.clone());
+            if checked.is_some() {
+                say(KEYS);
+            }
         }
-        let Ok(key) = keys.try_recv() else {
+        let Ok(key) = keys.pressed.try_recv() else {
             thread::park_timeout(POLL);
             continue;
         };
         match key.to_ascii_lowercase() {
-            b'q' => break,
             b'r' => checked = None,
             b'h' => page::print_hints(&project)?,
             b't' => page::print_exercise(&project)?,
@@ -47,7 +53,7 @@ pub(crate) fn watch(mut project: Project) -> Result<bool, Exit> {
                 if let Some(next) = judge::start_next(&project)? {
                     say(format!("Edit {}.", next.source().display()));
                     // The text stays on the screen until the first save.
-                    (checked, is_solved) = (Some(snapshot(&next)), false);
+                    (checked, code) = (Some(snapshot(&next)), 1);
                     project = next;
                 }
             }
@@ -57,7 +63,7 @@ pub(crate) fn watch(mut project: Project) -> Result<bool, Exit> {
             say(KEYS);
         }
     }
-    Ok(is_solved)
+    Ok(code)
 }
 
 /// Returns the sources with their times and sizes. Comparing by path also notices a save by renaming.
@@ -69,10 +75,29 @@ fn snapshot(project: &Project) -> Vec<(PathBuf, Option<SystemTime>, u64)> {
     project.sources().into_iter().filter_map(describe).collect()
 }
 
-fn read_keys() -> Receiver<u8> {
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || stdin().lock().bytes().map_while(Result::ok).try_for_each(|key| sender.send(key)));
-    receiver
+/// The keys that the learner presses. `q` also takes effect during a check.
+struct Keys {
+    pressed: Receiver<u8>,
+    has_quit: Arc<AtomicBool>,
+}
+
+impl Keys {
+    fn read() -> Self {
+        let (sender, pressed) = mpsc::channel();
+        let keys = Self { pressed, has_quit: Arc::default() };
+        let has_quit = Arc::clone(&keys.has_quit);
+        thread::spawn(move || {
+            stdin().lock().bytes().map_while(Result::ok).try_for_each(|key| {
+                has_quit.fetch_or(key.eq_ignore_ascii_case(&b'q'), Ordering::Relaxed);
+                sender.send(key)
+            })
+        });
+        keys
+    }
+
+    fn has_quit(&self) -> bool {
+        self.has_quit.load(Ordering::Relaxed)
+    }
 }
 
 /// While this exists, the terminal passes on keys without Enter, and does not echo them.

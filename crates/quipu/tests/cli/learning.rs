@@ -47,6 +47,9 @@ fn pages_and_skeletons_are_written_and_nothing_is_overwritten() {
     assert!(folder.read("site/index.html").contains("13-fixed-point.html"));
     assert!(folder.read("site/13-fixed-point.html").contains("pictures/fixed-point-1.svg"));
     assert!(folder.read("site/pictures/fixed-point-1.svg").starts_with("<svg "));
+    for released in ["store_counter.rs", "peer_counter.py", "set.py", "store_logs.rs"] {
+        assert!(!folder.read(&format!("site/skeletons/{released}")).is_empty());
+    }
     assert_eq!(folder.quipu("learn cart --exercise mine").code, Some(0));
     fs::write(folder.path("mine/cart.py"), "my work").unwrap();
     let again = folder.quipu("learn cart --exercise mine");

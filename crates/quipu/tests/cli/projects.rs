@@ -1,12 +1,12 @@
 //! `quipu new` and `quipu check`: the course in the terminal.
 
+mod exercises;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
-
-use quipu_lessons::task::{Exercise, Language};
 
 use crate::{Ended, Folder};
 
@@ -21,22 +21,6 @@ fn quipu(folder: &Folder, words: &str) -> Ended {
     let output = command(folder, words).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     Ended { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
-}
-
-/// Checks that the starter builds and fails, and that the solution passes.
-fn from_starter_to_solved(folder: &Folder, exercise: Exercise, language: Language) {
-    let name = format!("{}-{}", exercise.id(), language.name());
-    let created = quipu(folder, &format!("new {} --lang {} {name}", exercise.id(), language.name()));
-    assert!(created.code == Some(0) && created.stdout.contains("\nMessages\n"), "{name}: {created:?}");
-    let start = quipu(folder, &format!("check {name} --json"));
-    assert!(start.code == Some(1) && start.json()["result"] == "failed", "{name}: {start:?}");
-
-    let solution = quipu(folder, &format!("check {name} --solution"));
-    if solution.code == Some(0) || matches!(exercise, Exercise::Task(_)) {
-        fs::write(folder.path(&name).join(language.source_path()), solution.stdout).unwrap();
-        let solved = quipu(folder, &format!("check {name}"));
-        assert_eq!(solved.code, Some(0), "{name}: {solved:?}");
-    }
 }
 
 #[test]
@@ -56,13 +40,41 @@ fn new_changes_no_file_and_suggests_names() {
 }
 
 #[test]
-#[ignore = "needs python3"]
-fn a_solved_task_is_recorded_and_leads_to_the_next() {
+fn hints_are_in_the_language_of_the_project() {
     let folder = Folder::new();
-    from_starter_to_solved(&folder, Exercise::all().next().unwrap(), Language::Python);
-    assert!(quipu(&folder, "new").stdout.contains("done  lost-update"));
-    assert_eq!(quipu(&folder, "check lost-update-python --next").code, Some(0));
-    assert!(folder.path("stale-reads-python/node.py").exists());
+    for (language, code) in [("go", "map[string]int"), ("rust", "BTreeMap"), ("js", "Object.fromEntries")] {
+        quipu(&folder, &format!("new shared-integer --lang {language} {language}"));
+        assert!(!quipu(&folder, &format!("check {language} --hint")).stdout.contains(code));
+        assert!(quipu(&folder, &format!("check {language} --hint")).stdout.contains(code));
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_solved_exercise_is_recorded_and_leads_to_the_next() {
+    let folder = Folder::new();
+    quipu(&folder, "new 1 --lang python p");
+    // An editor on Windows adds a byte order mark and carriage returns.
+    let save = |name, text: &str| {
+        fs::write(folder.path(name), format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap()
+    };
+    save("p/quipu.json", &folder.read("p/quipu.json"));
+    save("p/node.py", &folder.read("p/node.py").replace(r#""echo": """#, r#""echo": event["echo"]"#));
+
+    let solved = quipu(&folder, "check p");
+    assert!(solved.code == Some(0) && solved.stdout.contains("1 of 14 challenges"), "{solved:?}");
+    assert!(quipu(&folder, "new").stdout.contains("done  1 "));
+    assert_eq!(quipu(&folder, "check p --next").code, Some(0));
+    assert!(folder.path("challenge-2-python/node.py").exists());
+}
+
+#[test]
+fn the_next_part_of_a_challenge_starts_with_the_learners_code() {
+    let folder = Folder::new();
+    quipu(&folder, "new 3a --lang go p");
+    fs::write(folder.path("p/main.go"), "my work").unwrap();
+    assert_eq!(quipu(&folder, "check p --next").code, Some(0));
+    assert_eq!(folder.read("challenge-3b-go/main.go"), "my work");
 }
 
 #[test]
@@ -86,14 +98,4 @@ fn watch_checks_again_after_a_save_by_renaming() {
     let second = shows("second mistake");
     watch.stdin.take().unwrap().write_all(b"q").unwrap();
     assert_eq!((first, second, watch.wait().unwrap().code()), (true, true, Some(1)));
-}
-
-#[test]
-#[ignore = "run by the step projects"]
-fn every_starter_fails_and_every_solution_passes() {
-    for exercise in Exercise::all() {
-        for language in Language::ALL {
-            from_starter_to_solved(&Folder::new(), exercise, language);
-        }
-    }
 }

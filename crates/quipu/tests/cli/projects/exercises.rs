@@ -1,0 +1,151 @@
+//! The starters and solutions of all exercises, through `quipu new` and `quipu check`.
+
+use std::{env, fs};
+
+use quipu_lessons::grade::PROGRAM_RUNS;
+use quipu_lessons::task::{Exercise, Language};
+
+use super::quipu;
+use crate::Folder;
+
+/// The evidence that a starter fails for the reason that its exercise teaches.
+enum Reason {
+    /// The verdict contains all of these.
+    Says(&'static [&'static str]),
+    /// The wrong final reads of a counter, and the right sum, have this relation.
+    Reads(fn(&[i64], i64) -> bool),
+}
+
+fn reason(exercise: Exercise) -> Reason {
+    use Reason::{Reads, Says};
+
+    match exercise.id().as_str() {
+        "lost-update" => Reads(|reads, sum| agree(reads) && reads[0] < sum),
+        "stale-reads" | "official" => Says(&["Cause: Stale read"]),
+        "compare-and-swap" | "shared-integer" => Says(&["is lost", "overwrote"]),
+        "maximum" => Says(&["Cause: Maximum of totals"]),
+        "g-counter" => Says(&["adds up the numbers it receives"]),
+        "implement" => Says(&["`counts` is not commutative"]),
+        "laws" => {
+            Says(&["`likes` is not idempotent", "`title` is not commutative", "`status` is not associative"])
+        }
+        // The maximum undoes decrements.
+        "pn-counter" => Reads(|reads, sum| reads.iter().all(|read| *read > sum)),
+        // An update stops at the next of six nodes, which have two readers each.
+        "gossip" => Reads(|reads, _| reads.len() < 12 || !agree(reads)),
+        "or-set" => Says(&["although removes had seen every add"]),
+        "mv-register" => Says(&["no later writer had read it"]),
+        "text" => Says(&["Result: the final read"]),
+        "cart" => Says(&["Result: the final read", "; expected"]),
+        "locks" => Says(&["- `likes`:", "- `orders`:", "- `invoices`:"]),
+        "local-reads" => Says(&["sent no message to another node"]),
+        "tick-only" => Says(&["Correct, but too slow"]),
+        // Each node lacks the decrements of the others.
+        "half-merged" => Reads(|reads, sum| !agree(reads) && reads.iter().all(|read| *read > sum)),
+        "fixed-point" => Says(&["Cause: Rounding error"]),
+        "1" => Says(&["Missed: each reply repeats the payload"]),
+        id => panic!("no reason is listed for {id}"),
+    }
+}
+
+fn agree(reads: &[i64]) -> bool {
+    reads.iter().all(|read| *read == reads[0])
+}
+
+impl Reason {
+    fn is_in(&self, verdict: &str) -> bool {
+        match self {
+            Self::Says(phrases) => phrases.iter().all(|phrase| verdict.contains(phrase)),
+            Self::Reads(holds) => wrong_reads(verdict).is_some_and(|(reads, sum)| holds(&reads, sum)),
+        }
+    }
+}
+
+/// Reads the numbers in `final reads are wrong: n0 read 3, n1 read 3; acceptable: 6.`
+fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
+    let line = verdict.lines().find(|line| line.contains(" final read"))?;
+    let (reads, sum) = line.split_once(" wrong: ")?.1.split_once("; acceptable: ")?;
+    let reads: Option<_> = reads.split(", ").map(|read| read.rsplit(' ').next()?.parse().ok()).collect();
+    Some((reads?, sum.trim_end_matches('.').parse().ok()?))
+}
+
+/// Checks that the starter fails for its reason, and that the solution passes `seeds` runs.
+fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String> {
+    let folder = Folder::new();
+    let created = quipu(&folder, &format!("new {} --lang {} p", exercise.id(), language.name()));
+    if created.code != Some(0) || !created.stdout.contains("\nMessages\n") {
+        return Err(format!("no project: {created:?}"));
+    }
+    let start = quipu(&folder, "check p --no-shrink");
+    if start.code != Some(1) || !reason(exercise).is_in(&start.stdout) {
+        return Err(format!("the starter does not fail for its reason:\n{}{}", start.stdout, start.stderr));
+    }
+
+    let (flags, result) = match exercise {
+        Exercise::Task(_) if seeds < PROGRAM_RUNS => (format!("--json --seeds {seeds}"), "unconfirmed"),
+        Exercise::Task(_) => (format!("--json --seeds {seeds}"), "solved"),
+        Exercise::Challenge(_) if exercise.id() == "4" => ("--json".to_owned(), "solved"),
+        Exercise::Challenge(_) => return Ok(()),
+    };
+    let solution = quipu(&folder, "check p --solution").stdout;
+    fs::write(folder.path("p").join(language.source_path()), solution).unwrap();
+    let solved = quipu(&folder, &format!("check p {flags}"));
+    // No compiler may warn about a solution.
+    if solved.stdout.is_empty() || solved.json()["result"] != result || solved.stderr.contains("warning") {
+        return Err(format!("the solution does not pass:\n{}{}", solved.stdout, solved.stderr));
+    }
+    Ok(())
+}
+
+/// Takes all exercises. The parts of a challenge share their starter, so only Rust, the fastest, takes every part.
+fn take_all(language: Language) {
+    let seeds = env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
+    let (mut failed, mut previous) = (Vec::new(), None);
+    for exercise in Exercise::all() {
+        if previous.replace(exercise).is_some_and(|one| exercise.continues(one)) && language != Language::Rust
+        {
+            continue;
+        }
+        let outcome = take(exercise, language, seeds);
+        println!(
+            "{} in {language}: {}",
+            exercise.label(),
+            outcome.as_ref().err().map_or("ok", String::as_str)
+        );
+        failed.extend(outcome.is_err().then(|| exercise.id()));
+    }
+    assert!(failed.is_empty(), "in {language}: {failed:?}");
+}
+
+#[test]
+#[ignore = "run by the step runtimes"]
+fn a_task_is_solved_in_every_language() {
+    let exercise = Exercise::find("lost-update").unwrap();
+    for language in Language::ALL {
+        take(exercise, language, 2).unwrap_or_else(|error| panic!("{language}: {error}"));
+    }
+}
+
+#[test]
+#[ignore = "run by the step projects"]
+fn every_starter_fails_and_every_solution_passes_in_go() {
+    take_all(Language::Go);
+}
+
+#[test]
+#[ignore = "run by the step projects"]
+fn every_starter_fails_and_every_solution_passes_in_rust() {
+    take_all(Language::Rust);
+}
+
+#[test]
+#[ignore = "run by the step projects"]
+fn every_starter_fails_and_every_solution_passes_in_python() {
+    take_all(Language::Python);
+}
+
+#[test]
+#[ignore = "run by the step projects"]
+fn every_starter_fails_and_every_solution_passes_in_js() {
+    take_all(Language::JavaScript);
+}
