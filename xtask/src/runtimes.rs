@@ -22,7 +22,8 @@ const ESCAPES: [(&str, &str); 4] = [
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     check_go(root)?;
     check_rust(root)?;
-    run(rust_tests::runner(root)?.arg("a_task_is_solved_in_every_language"))
+    run(rust_tests::runner(root)?
+        .args(["a_task_is_solved_in_every_language", "a_rust_project_is_never_judged"]))
 }
 
 fn check_go(root: &Path) -> Result<(), String> {

@@ -165,6 +165,9 @@ impl Project {
                 self.check_command(&[])
             )));
         }
+        if !self.directory.is_dir() {
+            refuse_existing(&self.directory)?;
+        }
         files.iter().try_for_each(|(name, _)| refuse_existing(&self.directory.join(name)))?;
         files.iter().try_for_each(|(name, text)| write_new(&self.directory.join(name), text))
     }

@@ -13,6 +13,7 @@ use super::project::Project;
 use super::{cargo, child};
 use crate::interrupt;
 use crate::terminal::{LiveLine, complain, present};
+use crate::test_flags::program_name;
 
 /// The time that a tool has to print its version.
 const VERSION_TIMEOUT: Duration = Duration::from_mins(1);
@@ -23,6 +24,18 @@ const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 /// Compiles a file without running it, and reports an error without a traceback.
 const PYTHON_SYNTAX_CHECK: &str =
     "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
+
+/// Does the same for a plain script. `node --check` would also accept a module.
+const JAVASCRIPT_SYNTAX_CHECK: &str = r#"
+    const filename = process.argv[1];
+    Error.stackTraceLimit = 0;
+    try {
+        require("vm").compileFunction(require("fs").readFileSync(filename, "utf8"), [], { filename });
+    } catch (error) {
+        console.error(error.stack);
+        if (/import|export/.test(error.message)) console.error("The file is a plain script: use `require`, and export nothing.");
+        process.exit(1);
+    }"#;
 
 /// A program, the argument that prints its version, the oldest version that works, and its source.
 struct Tool(&'static str, &'static str, [u32; 2], &'static str);
@@ -153,6 +166,15 @@ impl Build {
     fn prepare(&self) -> Built {
         let project = &self.project;
         let source = project.language.source_path();
+        if !project.source().is_file() {
+            let (file, id) = (project.source(), project.exercise.id());
+            return Err(format!(
+                "{} is missing; restore it, or start again with `{} new {id}`",
+                file.display(),
+                program_name()
+            ));
+        }
+
         let program = match project.language {
             Language::Go => project.directory.clone(),
             Language::Rust => cargo::build(self)?,
@@ -162,7 +184,7 @@ impl Build {
                 project.path("runtime/main.py")
             }
             Language::JavaScript => {
-                self.run(self.command("node").args(["--check", source]))?;
+                self.run(self.command("node").args(["-e", JAVASCRIPT_SYNTAX_CHECK, source]))?;
                 project.path("runtime/main.js")
             }
         };

@@ -99,3 +99,19 @@ fn watch_checks_again_after_a_save_by_renaming() {
     watch.stdin.take().unwrap().write_all(b"q").unwrap();
     assert_eq!((first, second, watch.wait().unwrap().code()), (true, true, Some(1)));
 }
+
+#[test]
+#[ignore = "needs node"]
+fn a_program_that_cannot_start_gets_cause_and_cure() {
+    let folder = Folder::new();
+    quipu(&folder, "new lost-update --lang js p");
+    fs::write(folder.path("p/node.js"), "export function node() {}").unwrap();
+    let module = quipu(&folder, "check p --json").json();
+    assert!(
+        module["result"] == "does-not-build" && module["lines"].to_string().contains("plain script"),
+        "{module}"
+    );
+
+    fs::remove_file(folder.path("p/node.js")).unwrap();
+    assert!(quipu(&folder, "check p").stdout.contains("p/node.js is missing"));
+}

@@ -44,6 +44,13 @@ fn reason(exercise: Exercise) -> Reason {
         "half-merged" => Reads(|reads, sum| !agree(reads) && reads.iter().all(|read| *read > sum)),
         "fixed-point" => Says(&["Cause: Rounding error"]),
         "1" => Says(&["Missed: each reply repeats the payload"]),
+        "2" => Says(&["does not contain the node's name"]),
+        "3a" | "3b" | "3c" | "3d" | "3e" => Says(&["Missed: no acknowledged value is lost"]),
+        "4" => Says(&["is lost", "overwrote"]),
+        "5a" => Says(&["Missed: committed offsets are kept"]),
+        "5b" | "5c" => Says(&["Missed: no message is lost or reordered"]),
+        "6a" => Says(&["Missed:", "null"]),
+        "6b" | "6c" => Says(&["Missed:", "reach"]),
         id => panic!("no reason is listed for {id}"),
     }
 }
@@ -124,6 +131,19 @@ fn a_task_is_solved_in_every_language() {
     for language in Language::ALL {
         take(exercise, language, 2).unwrap_or_else(|error| panic!("{language}: {error}"));
     }
+}
+
+#[test]
+#[ignore = "run by the step runtimes"]
+fn a_rust_project_is_never_judged_by_the_binary_of_another() {
+    let folder = Folder::new();
+    quipu(&folder, "new lost-update --lang rust wrong");
+    quipu(&folder, "new lost-update --lang rust right");
+    fs::write(folder.path("right/src/main.rs"), quipu(&folder, "check right --solution").stdout).unwrap();
+
+    // Both sources are older than the first build.
+    let code = |name| quipu(&folder, &format!("check {name} --seeds 1 --no-shrink")).code;
+    assert_eq!(["right", "wrong", "right"].map(code), [Some(2), Some(1), Some(2)]);
 }
 
 #[test]
