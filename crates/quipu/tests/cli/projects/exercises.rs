@@ -107,8 +107,13 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
 /// Takes all exercises. The parts of a challenge share their starter, so only Rust, the fastest, takes every part.
 fn take_all(language: Language) {
     let seeds = env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
+    let chosen: Vec<_> = match env::var("QUIPU_PROJECTS") {
+        Ok(names) => names.split(',').map(|name| Exercise::find(name).expect(name)).collect(),
+        Err(_) => Exercise::all().collect(),
+    };
+
     let (mut failed, mut previous) = (Vec::new(), None);
-    for exercise in Exercise::all() {
+    for exercise in chosen {
         if previous.replace(exercise).is_some_and(|one| exercise.continues(one)) && language != Language::Rust
         {
             continue;
