@@ -19,6 +19,7 @@ use quipu_node::{
     Service, Time,
 };
 
+use crate::disk::Disk;
 use crate::endpoint::Endpoint;
 use crate::faults::Fault;
 use crate::message::Message;
@@ -201,6 +202,13 @@ impl Sim {
             Fault::Restart(nodes) => self.each(nodes, Self::restart),
             Fault::Pause(nodes) => self.each(nodes, Self::pause),
             Fault::Resume(nodes) => self.each(nodes, Self::resume),
+        }
+    }
+
+    /// Deletes the durable records of a dead node. Does nothing to a node that is alive.
+    pub fn erase_disk(&mut self, node: u16) {
+        if let Some(place) = self.places.get_mut(usize::from(node)).filter(|place| !place.is_alive()) {
+            place.disk = Disk::default();
         }
     }
 

@@ -47,6 +47,12 @@ impl Goal {
         }
     }
 
+    /// The goal and its measurement, for a sentence about goals that were not met. The quotes keep the demand from
+    /// reading as a fact.
+    pub fn quoted(&self) -> String {
+        format!("the goal \"{}\" ({})", self.demand, self.measured)
+    }
+
     /// The goal in the form used in the results.
     pub fn to_json(&self) -> Json {
         json!({
@@ -68,11 +74,11 @@ impl Checked {
     pub(crate) fn require(&mut self, goals: Vec<Goal>) {
         let validity = goals.iter().filter_map(|goal| goal.validity).max().unwrap_or(Validity::Valid);
         let worst = goals.iter().filter(|goal| goal.validity == Some(validity));
-        let worst: Vec<_> = worst.map(|goal| format!("{} ({})", goal.demand, goal.measured)).collect();
+        let worst: Vec<_> = worst.map(Goal::quoted).collect();
         let sentence = match validity {
             Validity::Valid => None,
-            Validity::Unknown => Some(format!("Goals that could not be checked: {}", worst.join("; "))),
-            Validity::Invalid => Some(format!("Missed goals: {}", worst.join("; "))),
+            Validity::Unknown => Some(format!("Not checked: {}", worst.join("; "))),
+            Validity::Invalid => Some(format!("Not met: {}", worst.join("; "))),
         };
         let met = goals.iter().filter(|goal| goal.validity == Some(Validity::Valid)).count();
         let details = json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });

@@ -42,6 +42,16 @@ named!(Challenge {
     "6c" => Self::ReadCommitted,
 });
 
+/// A test of a counter in rounds of adds and reads, which Maelstrom does not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rounds {
+    /// All nodes restart between adds, without their memory and their files.
+    Restarts,
+    /// One node adds while the others are idle, and then each node is read once.
+    StaleReads,
+}
+
 impl Challenge {
     /// All challenges, in order.
     pub fn all() -> impl Iterator<Item = Self> {
@@ -86,6 +96,7 @@ impl Challenge {
     }
 
     /// The options of the challenge's runs. Challenges 3d, 3e and 6b have two: without partitions, and with them.
+    /// Challenge 4 has the official one, and one for each kind of [`Rounds`].
     pub fn runs(self, seed: u64) -> Vec<Options> {
         let load = |workload, node_count: u16, clients_per_node: u32, rate| Options {
             workload,
@@ -102,7 +113,11 @@ impl Challenge {
             consistency_models: model.parse().expect("the challenges name known models"),
             ..load(Workload::TxnRwRegister, node_count, 2, 1000.0)
         };
-        let partitioned = |options| Options { nemesis: vec![NemesisKind::Partition], ..options };
+        let partitioned = |options: Options| Options {
+            nemesis: vec![NemesisKind::Partition],
+            ends_partitioned: options.workload == Workload::Broadcast,
+            ..options
+        };
         let available = |options| Options { availability: Some(1.0), ..options };
         match self {
             Self::Echo => vec![Options { time_limit: 10, ..load(Workload::Echo, 1, 1, 5.0) }],
@@ -119,7 +134,20 @@ impl Challenge {
                 let options = Options { latency: 100, ..load(Workload::Broadcast, 25, 1, 100.0) };
                 vec![options.clone(), partitioned(options)]
             }
-            Self::Counter => vec![partitioned(load(Workload::GCounter, 3, 1, 100.0))],
+            Self::Counter => {
+                let counter = |clients_per_node| load(Workload::GCounter, 3, clients_per_node, 100.0);
+                let restarts = Options { time_limit: 0, rounds: Some(Rounds::Restarts), ..counter(1) };
+                // The network is slow during the load, so that requests overlap, and fast again for the rounds.
+                let stale_reads = Options {
+                    time_limit: 2,
+                    latency: 1,
+                    nemesis: vec![NemesisKind::Slow],
+                    nemesis_interval: 86_400.0,
+                    rounds: Some(Rounds::StaleReads),
+                    ..counter(2)
+                };
+                vec![partitioned(counter(1)), restarts, stale_reads]
+            }
             Self::SingleNodeLog => vec![load(Workload::Kafka, 1, 2, 1000.0)],
             Self::MultiNodeLog | Self::EfficientLog => vec![load(Workload::Kafka, 2, 2, 1000.0)],
             Self::SingleNodeTransactions => vec![available(transactions(1, "read-uncommitted"))],

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{Challenge, ConsistencyModels, TimedFault, Topology, Workload};
+use super::{Challenge, ConsistencyModels, Rounds, TimedFault, Topology, Workload};
 
 /// The parameters of a test. [`Options::validate`] reports options that cannot work before anything runs.
 ///
@@ -86,6 +86,12 @@ pub struct Options {
     /// `--strict` and challenges set it. It is separate from `strict`, because saved strict runs without it must replay.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub thorough: bool,
+    /// True if a partition splits the cluster for the last quarter of the load, so that no later write repairs a loss.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ends_partitioned: bool,
+    /// Counters: the rounds that follow the load, in place of the quiet time and the final reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rounds: Option<Rounds>,
     /// The challenge whose goals count in the verdict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub challenge: Option<Challenge>,
@@ -126,6 +132,8 @@ impl Default for Options {
             max_operations: None,
             delivery: Delivery::ExactlyOnce,
             thorough: false,
+            ends_partitioned: false,
+            rounds: None,
             challenge: None,
         }
     }
@@ -192,10 +200,25 @@ impl Options {
         check((0.0..=10.0).contains(&self.skew), "skew", "must be from 0 to 10")?;
         check((0.0..=1.0).contains(&self.read_share), "read-share", "must be from 0 to 1")?;
         check(self.idle_nodes < self.node_count, "idle-nodes", "must be less than the number of nodes")?;
+        let is_counter = matches!(self.workload, Workload::GCounter | Workload::PnCounter);
+        check(is_counter || self.rounds.is_none(), "workload", "must be a counter in a run with rounds")?;
         let is_share = |share: Option<f64>| share.is_none_or(|share| (0.0..=1.0).contains(&share));
         let share = "must be `total` or a number from 0 to 1";
         check(is_share(self.availability), "availability", share)?;
         check(is_share(self.node_availability), "node-availability", share)
+    }
+
+    /// The title of a run of a challenge: `Challenge 4: Grow-only counter, with restarts`.
+    pub fn run_title(&self) -> Option<String> {
+        let challenge = self.challenge?;
+        let variant = match self.rounds {
+            Some(Rounds::Restarts) => ", with restarts",
+            Some(Rounds::StaleReads) => ", with overlapping requests and stale reads",
+            None if challenge.runs(0).len() == 1 => "",
+            None if self.nemesis.contains(&NemesisKind::Partition) => ", with partitions",
+            None => ", without partitions",
+        };
+        Some(format!("Challenge {challenge}: {}{variant}", challenge.title()))
     }
 
     /// The duration of the load: the time limit, or up to `time_spread` less or more.

@@ -43,8 +43,23 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
             at += step;
         }
     }
+    if options.ends_partitioned && options.nemesis.contains(&NemesisKind::Partition) {
+        end_partitioned(&mut faults, options, rng);
+    }
     faults.sort_by_key(|timed| timed.at);
     faults
+}
+
+/// Replaces the partitions in the last quarter of the load by one that splits the cluster and lasts.
+fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rng) {
+    let at = options.load_span() * 3 / 4;
+    let is_of_links = |timed: &TimedFault| matches!(timed.fault, Fault::Partition(_) | Fault::Heal);
+    faults.retain(|timed| timed.at < at || !is_of_links(timed));
+    if faults.iter().rfind(|timed| is_of_links(timed)).is_some_and(|last| last.fault != Fault::Heal) {
+        faults.push(TimedFault { at, fault: Fault::Heal });
+    }
+    let split = Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
+    faults.push(TimedFault { at, fault: Fault::Partition(split) });
 }
 
 /// True if a partition leaves no path between its two sides. Messages can travel around the cuts of a ring.
@@ -137,6 +152,17 @@ mod tests {
         let faults = schedule(options, &mut Rng::new(seed));
         matches!(&faults[0].fault, Fault::Partition(partition) if splits(partition))
             && faults.get(1).is_none_or(|heal| heal.at >= options.load_span() / 4)
+    }
+
+    #[test]
+    fn the_load_of_3c_ends_in_a_split() {
+        for seed in 0..100 {
+            let options = crate::history::Challenge::FaultTolerantBroadcast.runs(seed).swap_remove(0);
+            assert!(begins_with_split(&options, seed), "seed {seed}");
+            let last = schedule(&options, &mut Rng::new(seed)).pop().unwrap();
+            assert!(matches!(&last.fault, Fault::Partition(partition) if splits(partition)), "seed {seed}");
+            assert_eq!(last.at, Duration::from_secs(15));
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Runs a test: load with client timeouts and faults, recovery, quiet time, final reads. All worlds share this code.
 
+mod rounds;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -52,10 +54,14 @@ pub fn run(
     }
     runner.load();
     runner.recover(matches!(plan, Plan::Random));
+    if let Some(rounds) = options.rounds.filter(|_| !matches!(plan, Plan::Script(_))) {
+        runner.rounds(rounds, &mut rng);
+        return Ok(runner.end());
+    }
     let probes = runner.plan_probes(&final_reads);
     let has_final_reads = rules(options.workload).has_final_reads() && !final_reads.is_empty();
     if has_final_reads || !probes.is_empty() {
-        runner.quiet();
+        runner.wait(Phase::Quiet, options.quiet_span());
         runner.probe(probes);
     }
     if has_final_reads {
@@ -260,9 +266,10 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn quiet(&mut self) {
-        self.phase = Phase::Quiet;
-        let until = self.world.now() + self.options.quiet_span();
+    /// Lets the world run without new operations.
+    fn wait(&mut self, phase: Phase, span: Duration) {
+        self.phase = phase;
+        let until = self.world.now() + span;
         while self.world.now() < until && !self.interrupted {
             // Only late answers can arrive now, for clients that have given up.
             self.advance([Some(until), None, None]);

@@ -121,6 +121,11 @@ pub(super) fn request(action: &Action) -> Option<(Request, ReplyShape)> {
     })
 }
 
+/// The sums that a read may show once all adds of the history have spread.
+pub(crate) fn acceptable_sums(history: &[Operation]) -> AcceptableSums {
+    Adds::of(history).acceptable()
+}
+
 /// The deltas of a history's adds, by outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Adds {

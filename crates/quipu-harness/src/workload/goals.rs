@@ -1,10 +1,11 @@
 //! The goals of each challenge: the demands of its text, including those that Maelstrom does not check.
 
-use quipu_node::Service;
+mod counter;
+
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
-use super::transactions::{ABSENT_REGISTERS, REPLICATION};
+use super::transactions::{ABSENT_REGISTERS, REPLICATION, WRITE_CYCLES};
 use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Goal, Validity};
 use crate::history::{Challenge, Options, Run, Workload};
@@ -19,7 +20,7 @@ const FEW_SECONDS_MS: u64 = 5000;
 pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
     let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else { return };
     let meter = Meter { options, run, checked };
-    let mut goals = meter.of_maelstrom();
+    let mut goals = options.rounds.map_or_else(|| meter.of_maelstrom(), |rounds| meter.of_rounds(rounds));
     goals.extend(meter.of_workload());
     goals.extend(meter.of_challenge(challenge));
     checked.require(goals);
@@ -57,10 +58,7 @@ impl Meter<'_> {
                 "no acknowledged value is lost".into(),
                 format!("{} of {} lost", detail("lost-count"), detail("attempt-count")),
             ),
-            Workload::GCounter => (
-                "final reads show the sum of the adds".into(),
-                format!("{} of {} wrong", finding.wrong_finals.len(), finding.final_reads),
-            ),
+            Workload::GCounter => ("final reads show the sum of the adds".into(), self.wrong_finals()),
             Workload::Kafka => {
                 ("no message is lost or reordered".into(), counted(detail("problem-count"), "problem"))
             }
@@ -117,10 +115,7 @@ impl Meter<'_> {
             // With partitions, these challenges demand correctness only.
             Challenge::LowLatencyBroadcast if self.options.nemesis.is_empty() => efficient(30.0, 400, 600),
             Challenge::LowTrafficBroadcast if self.options.nemesis.is_empty() => efficient(20.0, 1000, 2000),
-            Challenge::Counter => {
-                let is_request = |event: &TraceEvent| event.to == Endpoint::Service(Service::SeqKv);
-                self.count("seq-kv-requests", "requests to seq-kv", &is_request).into_iter().collect()
-            }
+            Challenge::Counter => self.store().into_iter().collect(),
             Challenge::EfficientLog => {
                 let failure = quipu_node::KvError::PreconditionFailed.to_string();
                 let is_failure =
@@ -128,7 +123,13 @@ impl Meter<'_> {
                 let failures = self.count("failed-cas", "failed compare-and-swaps", &is_failure);
                 [self.messages_per_operation(None)].into_iter().chain(failures).collect()
             }
-            Challenge::SingleNodeTransactions => vec![self.absent_registers()],
+            Challenge::SingleNodeTransactions => {
+                vec![
+                    self.adopt_if_listed(ABSENT_REGISTERS, "a missing key reads as null", "wrong read"),
+                    self.write_cycles(),
+                ]
+            }
+            Challenge::ReadUncommitted | Challenge::ReadCommitted => vec![self.write_cycles()],
             _ => Vec::new(),
         }
     }
@@ -145,16 +146,15 @@ impl Meter<'_> {
         }
     }
 
-    fn absent_registers(&self) -> Goal {
-        // This check is listed only if it fails.
-        let check = self.checked.reads.iter().find(|check| check.name == ABSENT_REGISTERS);
-        let measured = format!("{} wrong", check.map_or(0, |check| check.violations));
-        Goal::new(
-            ABSENT_REGISTERS,
-            "a missing key reads as null",
-            measured,
-            Some(Validity::of(check.is_none())),
-        )
+    /// Makes an additional check a goal, if the check is listed only when it fails. `noun` names a violation.
+    fn adopt_if_listed(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
+        let check = self.checked.reads.iter().find(|check| check.name == name);
+        let violations = check.map_or(0, |check| check.violations);
+        Goal::new(name, demand, counted(violations, noun), Some(Validity::of(violations == 0)))
+    }
+
+    fn write_cycles(&self) -> Goal {
+        self.adopt_if_listed(WRITE_CYCLES, "transactions do not interleave their writes (G0)", "cycle")
     }
 
     /// A node that answers reads from its own data can do so during a partition.

@@ -35,6 +35,7 @@ mod verdict;
 
 use quipu_node::MicroKind;
 
+pub(crate) use counter::acceptable_sums;
 pub use counters::Counted;
 pub(crate) use generator::{Generator, element_of, other_type, with_other_type};
 pub use goals::check_goals;
@@ -43,6 +44,7 @@ pub(crate) use last_read::{LastRead, with_last_reads};
 pub(crate) use lock::RELEASED;
 pub(crate) use rules::Rules;
 use rules::probe_keys;
+pub(crate) use transactions::results as transaction_results;
 pub use verdict::{check, same_kind};
 
 use crate::history::Workload;

@@ -5,7 +5,7 @@ mod replication;
 
 use quipu_histories::transaction::{
     self, Anomaly, Cause, ConsistencyModel, Cycle, Order, RepeatedWrite, Report, Transaction, check_lists,
-    check_registers,
+    check_registers, find_write_cycles,
 };
 use quipu_histories::{Completion, Operation as Judged};
 use quipu_maelstrom::ReplyShape;
@@ -20,6 +20,9 @@ pub(super) use replication::REPLICATION;
 
 /// The name of the check that an absent register reads as null.
 pub(super) const ABSENT_REGISTERS: &str = "absent-registers";
+
+/// The name of the check for write cycles that Maelstrom cannot see.
+pub(super) const WRITE_CYCLES: &str = "write-cycles";
 
 pub(super) struct Transactions {
     /// The operation of transactions besides reads: appends to lists, or writes of registers.
@@ -102,9 +105,9 @@ impl Rules for Transactions {
                 check.note(index, (*value != Value::Null).then(text));
             }
         }
-        Some(check)
-            .filter(|check| check.violations > 0)
+        [check, self.write_cycles(lives.options(), history)]
             .into_iter()
+            .filter(|check| check.violations > 0)
             .chain(replication::check(lives, history))
             .collect()
     }
@@ -130,6 +133,25 @@ impl Rules for Transactions {
     }
 }
 
+impl Transactions {
+    /// Finds the cycles that show in transactions which read another's value after their own write.
+    fn write_cycles(&self, options: &Options, history: &[Operation]) -> ReadCheck {
+        let mut check = ReadCheck::new(WRITE_CYCLES);
+        let forbids = |model: &ConsistencyModel| model.forbids(Anomaly::Cycle(Cycle::G0, Order::Data));
+        if self.change == MicroKind::Append || !options.consistency_models.list().iter().any(forbids) {
+            return check;
+        }
+        let is_absent = is_absent(history);
+        let register = |value: &Value| (!is_absent(value)).then(|| integer(value));
+        let transactions: Vec<_> = history.iter().map(|op| judged(op, register)).collect();
+        // The finding of the workload reports a repeated write.
+        for cycle in find_write_cycles(&transactions).unwrap_or_default() {
+            check.note(cycle.transactions()[0], Some(sentence(&cycle, history)));
+        }
+        check
+    }
+}
+
 /// Checks a history under each model. `read` converts the result of a read.
 fn reports<R>(
     models: &[ConsistencyModel],
@@ -143,7 +165,7 @@ fn reports<R>(
 
 /// The operations of a transaction with their results, or without if it did not succeed. `None` if the reply contains
 /// other operations than the request.
-fn results(op: &Operation) -> Option<&[MicroOperation]> {
+pub(crate) fn results(op: &Operation) -> Option<&[MicroOperation]> {
     let Action::Transact(asked) = &op.action else { return None };
     let Outcome::Ok(reply) = &op.outcome else { return Some(asked) };
     let Reply::Transacted(answered) = reply else { return None };

@@ -43,6 +43,14 @@ pub trait World {
     /// delay a message. It has no effect on servers, which do not exchange JSON.
     fn send_as(&mut self, _from: u16, _to: u16, _body: &str) {}
 
+    /// Deletes the files of a killed node, so that it restarts with nothing. Servers keep theirs.
+    fn erase_disk(&mut self, _node: u16) {}
+
+    /// True while a restarted node has not answered `init`, and still has time to do so.
+    fn is_starting(&self) -> bool {
+        false
+    }
+
     /// True if an operation never happens after a definite error, in every workload. Maelstrom does not trust such errors
     /// from counters.
     fn is_believed(&self) -> bool {

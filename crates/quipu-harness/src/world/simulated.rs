@@ -95,6 +95,10 @@ impl World for VirtualWorld {
         self.sim.send_as(from, to, PeerMessage::Custom { content: Value::text(body) });
     }
 
+    fn erase_disk(&mut self, node: u16) {
+        self.sim.erase_disk(node);
+    }
+
     fn network_stats(&self) -> NetworkStats {
         self.sim.network_stats()
     }

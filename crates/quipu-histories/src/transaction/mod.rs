@@ -40,7 +40,7 @@
 //! # Registers
 //! A read shows one version. The order of two versions is known if the absent register is one of them, if a transaction
 //! read one and wrote the other, or, for models with real-time order, if one write ended before the other began.
-//! Anomalies can thus remain unseen; there are no false ones.
+//! Anomalies can thus remain unseen; there are no false ones. [`find_write_cycles`] knows one more case.
 //!
 //! # Limits
 //! Cycles are searched in the first 32 groups of transactions that depend on each other, and with a limit of steps; see
@@ -147,6 +147,40 @@ pub fn check_registers(
     let spans = spans(history, &writes);
     let evidence = registers::infer(history, &writes, &spans, model.order());
     Ok(judge(evidence, &spans, model))
+}
+
+/// Finds write cycles (G0) among transactions over registers that [`check_registers`], like Elle, cannot see.
+///
+/// It makes one more inference. A transaction that writes a register, and then reads the value of another transaction
+/// there, was overwritten by that one. This assumes that a read never returns an older version than its transaction's
+/// own write. If the history disproves that, by a register that is absent after such a write, nothing is reported.
+///
+/// ```
+/// use quipu_histories::transaction::{Action, Transaction, find_write_cycles};
+///
+/// let write = |key, value| Action::Write { key, value };
+/// let read = |key, value| Action::Read { key, result: Some(value) };
+/// let history = [
+///     Transaction::ok(0, 0, 9, vec![write(1, 1), read(1, 2), write(2, 1)]),
+///     Transaction::ok(1, 0, 9, vec![write(2, 2), write(1, 2), read(2, 1)]),
+/// ];
+/// assert_eq!(find_write_cycles(&history)?[0].anomaly().to_string(), "G0");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub fn find_write_cycles(history: &[Transaction<Option<i64>>]) -> Result<Vec<Finding>, RepeatedWrite> {
+    let mut writes = Writes::new(history)?;
+    registers::see(history, &mut writes);
+    let overwritten = registers::overwritten(history, &writes);
+    if overwritten.is_empty() {
+        return Ok(Vec::new());
+    }
+    let spans = spans(history, &writes);
+    let mut edges = registers::infer(history, &writes, &spans, Order::Data).edges;
+    for (earlier, later, cause) in overwritten {
+        edges.add(earlier, later, cause);
+    }
+    let evidence = Evidence { edges, ..Evidence::default() };
+    Ok(judge(evidence, &spans, &ConsistencyModel::READ_UNCOMMITTED).findings)
 }
 
 /// The result of an inference from reads and writes.

@@ -118,6 +118,9 @@ impl ConsistencyModel {
     /// Strict serializability, the strongest model and Maelstrom's default.
     pub const STRICT_SERIALIZABLE: Self = model("strict-serializable", G2Item, RealTime, BOTH);
 
+    /// The weakest model of transactions. It forbids only write cycles.
+    pub(super) const READ_UNCOMMITTED: Self = MODELS[0];
+
     /// All models by name.
     pub fn all() -> impl Iterator<Item = Self> {
         MODELS.into_iter()

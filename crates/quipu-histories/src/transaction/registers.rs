@@ -62,6 +62,33 @@ pub(super) fn infer(
     evidence
 }
 
+/// The transactions that saw their last write of a register replaced, each with the transaction that replaced it.
+/// Empty if reads evidently ignore the writes of their own transaction.
+pub(super) fn overwritten(
+    history: &[Transaction<Option<i64>>],
+    index: &Writes,
+) -> Vec<(usize, usize, Cause)> {
+    let mut found = Vec::new();
+    for (transaction, operation) in history.iter().enumerate().filter(|(_, operation)| operation.is_ok()) {
+        let mut own = BTreeMap::new();
+        for action in &operation.action {
+            match (action, own.get(&action.key()).copied()) {
+                (&Action::Write { key, value }, _) => drop(own.insert(key, value)),
+                (Action::Read { .. }, None) => {}
+                (Action::Read { result: None, .. }, Some(_)) => return Vec::new(),
+                (&Action::Read { key, result: Some(after) }, Some(before)) => {
+                    let is_last = index.get(key, before).is_some_and(|write| !write.is_replaced);
+                    let other = index.committed(key, after).filter(|other| is_last && *other != transaction);
+                    found.extend(
+                        other.map(|other| (transaction, other, Cause::Overwrite { key, before, after })),
+                    );
+                }
+            }
+        }
+    }
+    found
+}
+
 /// Checks one transaction, and adds it to the registers that it uses.
 fn infer_one(
     transaction: usize,

@@ -1,35 +1,38 @@
 //! `quipu challenge`: runs a challenge of Gossip Glomers with its official options, and checks its goals.
 
+mod attempt;
 mod progress;
+mod seeds;
 
 use std::path::PathBuf;
 
-use clap::Args;
-use quipu_harness::check::{Goal, Validity};
-use quipu_harness::history::{Challenge, Options, Workload};
-use quipu_harness::report::results;
-use serde_json::{Value as Json, json};
+use clap::builder::Resettable;
+use clap::{Arg, Args};
+use quipu_harness::history::{Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology, Workload};
+use quipu_node::nodes::BuiltIn;
 
-use super::report::{CRASH, Style, place};
 use super::test::{ProgramFlags, Repeat, Subject};
 use crate::exit::Exit;
 use crate::interrupt::{self, INTERRUPTED};
 use crate::node_flags::NodeFlags;
-use crate::terminal::{Paint, complain, say};
-use crate::test_flags::{as_typed, drawn_seed};
+use crate::terminal::say;
+use crate::test_flags::{as_typed, drawn_seed, named, program_name};
+use attempt::{Attempt, Outcome, Output};
+use seeds::Tally;
 
 /// Run a Gossip Glomers challenge and check its goals.
 ///
 /// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the
 /// challenge's text demands, such as the limits on messages and latency, and prints each goal beside the
-/// measured value. A challenge with partitions always gets one under load.
+/// measured value. A challenge with partitions always gets one under load. Challenge 4 has two more runs: one
+/// restarts the nodes, and one provokes overlapping requests and stale reads.
 ///
 /// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
 /// results.
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, after_long_help = format!("{EXAMPLES}\n{MORE_HELP}"), mut_args(shorten_help))]
 pub struct ChallengeCommand {
-    /// Number of the challenge: 1, 2, 3a to 3e, 4, 5a to 5c, or 6a to 6c
+    /// 1, 2, 3a to 3e, 4, 5a to 5c, or 6a to 6c; omit it to list them
     #[arg(value_name = "NUMBER", value_parser = parse_number)]
     challenge: Option<Challenge>,
     /// A program that was given without --bin.
@@ -38,10 +41,25 @@ pub struct ChallengeCommand {
     /// Seed of all random choices [default: random]
     #[arg(long, requires = "challenge", allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// Also fail on checks that the challenge does not demand, such as a stale read during the load
+    /// Run N seeds from --seed on, and show the first failure
+    #[arg(long, value_name = "N", requires = "challenge", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+    /// Use two clients per node, and check every read
+    ///
+    /// A read during the load must then show its own node's acknowledged writes, nothing that was never written, and no
+    /// less than an earlier read of that node. It may still lack the writes of other nodes.
     #[arg(long, requires = "challenge")]
     strict: bool,
-    /// Directory for the results; a challenge with two runs uses its subdirectories 1 and 2
+    /// More faults for the last official run, separated by commas
+    #[arg(long, value_delimiter = ',', requires = "challenge", value_parser = named::<NemesisKind>())]
+    nemesis: Vec<NemesisKind>,
+    /// Behaviour of seq-kv in the official runs [default: maelstrom]
+    #[arg(long, requires = "challenge", value_parser = named::<SeqKv>())]
+    seq_kv: Option<SeqKv>,
+    /// Topology that broadcast nodes receive [default: grid]
+    #[arg(long, requires = "challenge", value_parser = named::<Topology>())]
+    topology: Option<Topology>,
+    /// Directory for the results; further runs use subdirectories
     /// [default: store/WORKLOAD/challenge-NUMBER-NODE-SEED]
     #[arg(long, value_name = "DIR", requires = "challenge")]
     out: Option<PathBuf>,
@@ -56,53 +74,93 @@ pub struct ChallengeCommand {
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu challenge
-  quipu challenge 3d
   quipu challenge 4 --bin ./my-counter
   quipu challenge 1 --bin python3 -- echo.py
-  quipu challenge 3e --virtual --bin ./my-go-package --seed 7
-  quipu challenge 4 --node cas --json
+  quipu challenge 3e --virtual --bin ./my-go-package --seeds 20";
+
+const MORE_HELP: &str = "  quipu challenge 4 --node cas --json
 
 Exit codes: 0 passed, 1 failed, 2 unknown, 130 interrupted, 254 usage error, 255 crash of a node or of quipu.";
 
+/// Leaves all but the usual flags to `--help`, so that `-h` fits one screen.
+fn shorten_help(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+        "challenge" | "seed" | "seeds" | "strict" | "json" => flag,
+        "bin" => flag.help("Your program; it starts once per node"),
+        "is_virtual" => flag.help("Run it in virtual time: faster, and a seed repeats"),
+        // `ChallengeCommand::check_words` explains arguments without a program.
+        "args" => flag.requires(Resettable::Reset),
+        "node" => {
+            let help = "Built-in node to run instead of Quipu's solution";
+            let more = format!("{help}\n\n`quipu test --help` lists them.");
+            flag.help(help).long_help(more).hide_possible_values(true).help_heading(None)
+        }
+        _ => flag.hide_short_help(true),
+    }
+}
+
 impl ChallengeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        if let Some(program) = &self.misplaced {
-            return Err(Exit::usage(format!(
-                "unexpected argument `{program}`; name a program with --bin {program}"
-            )));
-        }
+        self.check_words()?;
         let Some(challenge) = self.challenge else { return self.list() };
         let seed = self.seed.unwrap_or_else(drawn_seed);
-        let runs: Vec<_> =
-            challenge.runs(seed).into_iter().map(|run| Options { strict: self.strict, ..run }).collect();
-        let workload = runs[0].workload;
+        let workload = challenge.runs(seed)[0].workload;
         let node = self.node_or_solution(challenge, workload)?;
         let subject = Subject { node: &node, program: &self.program };
         subject.check(workload)?;
-        let command = self.command(challenge, seed, node.words(workload));
-        let label = subject.label(workload);
-        let attempt = Attempt { challenge, seed, subject, label, command, runs, flags: &self };
         interrupt::listen();
-        let mut results = Vec::new();
-        let ending = attempt.run_all(&mut results);
+        let (attempt, outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
+        let mut report = attempt.report(&outcome);
+        if let Some(tally) = &tally {
+            report["seeds"] = tally.to_json();
+        }
         // Nodes that do not even start count too, so that the list does not show an earlier success.
-        let code = if matches!(ending, Err(Exit::Crash(_))) { CRASH } else { ending.clone()? };
-        let report = attempt.report(code, &results);
-        if code != INTERRUPTED {
+        if outcome.code != INTERRUPTED && matches!(outcome.error, None | Some(Exit::Crash(_))) {
             progress::save(challenge, &report);
         }
-        ending?;
-        say(if self.json {
-            format!("{report:#}")
+        if let Some(error) = outcome.error {
+            return Err(error);
+        }
+        if self.json {
+            say(format!("{report:#}"));
+            return Ok(outcome.code);
+        }
+        say("");
+        if self.is_solution() {
+            say(format!(
+                "This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
+                attempt.label(),
+                program_name()
+            ));
+        }
+        if let Some(tally) = tally {
+            tally.lines().into_iter().for_each(say);
+            let directory = report["runs"].as_array().and_then(|runs| runs.last()?["directory"].as_str());
+            say(format!(
+                "{:13}the rest is about seed {}, in {}/",
+                "",
+                attempt.seed,
+                directory.unwrap_or(".")
+            ));
+        }
+        outcome.conclusion(challenge).into_iter().for_each(say);
+        Ok(outcome.code)
+    }
+
+    /// Refuses a program or a node that was given without its flag.
+    fn check_words(&self) -> Result<(), Exit> {
+        let stray = self.program.args.first().filter(|_| self.program.bin.is_none());
+        let Some(word) = self.misplaced.as_ref().or(stray) else { return Ok(()) };
+        let cure = if word.parse::<BuiltIn>().is_ok() {
+            format!("select the built-in node with --node {word}, or a program with --bin")
         } else {
-            format!("\n{}", conclusion(challenge, code, &results))
-        });
-        Ok(code)
+            format!("name a program with --bin {word}")
+        };
+        Err(Exit::usage(format!("unexpected argument `{word}`; {cure}")))
     }
 
     fn list(&self) -> Result<u8, Exit> {
-        if self.program.bin.is_some() || self.node.kind_and_settings().is_some() {
+        if !self.is_solution() {
             return Err(Exit::usage(format!(
                 "the number of the challenge is missing; choose one of {}",
                 numbers("")
@@ -112,9 +170,14 @@ impl ChallengeCommand {
         Ok(0)
     }
 
-    /// The flags of the built-in node. Selects Quipu's solution if neither a node nor a program is given.
+    /// True if neither a node nor a program is given.
+    fn is_solution(&self) -> bool {
+        self.program.bin.is_none() && self.node.kind_and_settings().is_none()
+    }
+
+    /// The flags of the built-in node, or those of Quipu's solution.
     fn node_or_solution(&self, challenge: Challenge, workload: Workload) -> Result<NodeFlags, Exit> {
-        if self.program.bin.is_some() || self.node.kind_and_settings().is_some() {
+        if !self.is_solution() {
             return Ok(self.node.clone());
         }
         // The words are `--node`, the workload's default node, and the settings.
@@ -123,138 +186,65 @@ impl ChallengeCommand {
         NodeFlags::from_words(&words).map_err(Exit::crash)
     }
 
-    /// The shell command that runs the challenge again.
-    fn command(&self, challenge: Challenge, seed: u64, node_words: Vec<String>) -> String {
+    /// Attempts the challenge with each seed. Returns the attempt that decides the result, and with `--seeds` the counts.
+    fn attempt_seeds<'a>(
+        &self,
+        challenge: Challenge,
+        first: u64,
+        subject: Subject<'a>,
+    ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
+        let (out, output) = (self.out.as_deref(), if self.json { Output::Files } else { Output::Summary });
+        let Some(count) = self.seeds else {
+            let attempt = self.attempt(challenge, first, subject);
+            let outcome = attempt.run(out, output, Repeat::Twice);
+            return Ok((attempt, outcome, None));
+        };
+        let attempts = (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
+        let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
+        if !subject.is_real_time() && outcome.code != INTERRUPTED {
+            // The seed has left no files. A program that does not repeat its failure has still failed.
+            let repeated = attempt.run(out, output, Repeat::Twice);
+            if repeated.code != 0 || outcome.code == 0 {
+                outcome = repeated;
+            }
+        }
+        Ok((attempt, outcome, Some(tally)))
+    }
+
+    fn attempt<'a>(&self, challenge: Challenge, seed: u64, subject: Subject<'a>) -> Attempt<'a> {
+        let runs = self.runs(challenge, seed);
         let mut words = vec!["quipu".into(), "challenge".into(), challenge.to_string()];
-        words.extend(["--seed".into(), seed.to_string()]);
+        let mut add = |name: &str, value: Option<String>| {
+            words.extend(value.into_iter().flat_map(|value| [format!("--{name}"), value]));
+        };
+        let faults: Vec<_> = self.nemesis.iter().map(ToString::to_string).collect();
+        add("seed", Some(seed.to_string()));
+        add("nemesis", (!faults.is_empty()).then(|| faults.join(",")));
+        add("seq-kv", self.seq_kv.map(|model| model.to_string()));
+        add("topology", self.topology.map(|topology| topology.to_string()));
         words.extend(self.strict.then(|| "--strict".into()));
-        words.extend(self.program.words().unwrap_or(node_words));
-        as_typed(&words)
-    }
-}
-
-/// One attempt at a challenge, which consists of one or two runs.
-struct Attempt<'a> {
-    challenge: Challenge,
-    seed: u64,
-    subject: Subject<'a>,
-    /// The name of the node or the program.
-    label: String,
-    /// The shell command that repeats the attempt.
-    command: String,
-    runs: Vec<Options>,
-    flags: &'a ChallengeCommand,
-}
-
-impl Attempt<'_> {
-    /// Does the runs and collects their results, until one crashes or is interrupted. Returns the exit code.
-    fn run_all(&self, results: &mut Vec<Json>) -> Result<u8, Exit> {
-        let mut worst = Validity::Valid;
-        for (index, options) in self.runs.iter().enumerate() {
-            let (code, verdict, result) = self.run(index, options)?;
-            results.push(result);
-            if code != verdict.exit_code() {
-                return Ok(code);
-            }
-            worst = worst.max(verdict);
-        }
-        Ok(worst.exit_code())
+        words.extend(subject.words(runs[0].workload));
+        Attempt { challenge, seed, subject, command: as_typed(&words), runs }
     }
 
-    /// Does one run, writes its files and prints its summary. Returns its exit code, verdict and results.
-    fn run(&self, index: usize, options: &Options) -> Result<(u8, Validity, Json), Exit> {
-        let heading = self.heading(index, options);
-        if self.flags.json {
-            complain(heading);
-        } else {
-            say(format!("{}{}\n", if index > 0 { "\n" } else { "" }, Paint::of_stdout().bold(&heading)));
+    /// The options of the challenge's runs, with the changes that the flags ask for.
+    fn runs(&self, challenge: Challenge, seed: u64) -> Vec<Options> {
+        let mut runs = challenge.runs(seed);
+        for run in &mut runs {
+            run.strict = self.strict;
+            run.concurrency =
+                run.concurrency.max(Concurrency::by_default(self.strict).workers(run.node_count));
+            run.topology = self.topology.unwrap_or(run.topology);
+            run.seq_kv = self.seq_kv.filter(|_| run.rounds.is_none()).unwrap_or(run.seq_kv);
         }
-        let directory = self.directory(index, options);
-        let repeat = if index == 0 { Repeat::Twice } else { Repeat::Once };
-        let mut tested = self.subject.run(options, Some(&directory), repeat)?;
-        tested.labels.command.clone_from(&self.command);
-        let finished = tested.finished(options);
-        if self.flags.json {
-            finished.write()?;
-        } else {
-            finished.report(Style::Summary)?;
-        }
-        let all = results::to_json(options, &tested.labels.node, &tested.run, &tested.checked);
-        let mut result = json!({
-            "result": result_word(finished.exit_code()),
-            "directory": directory.display().to_string(),
-            "goals": tested.checked.goals.iter().map(Goal::to_json).collect::<Json>(),
-        });
-        for name in ["valid?", "maelstrom-valid?", "options", "fault-counts", "failure-kinds"] {
-            result[name] = all[name].clone();
-        }
-        Ok((finished.exit_code(), tested.checked.verdict, result))
-    }
-
-    /// The report of the attempt, as `--json` prints it.
-    fn report(&self, code: u8, results: &[Json]) -> Json {
-        json!({
-            "challenge": self.challenge.to_string(),
-            "title": self.challenge.title(),
-            "result": result_word(code),
-            "node": self.label,
-            "built-in?": self.flags.program.bin.is_none(),
-            "seed": self.seed,
-            "command": self.command,
-            "runs": results,
-        })
-    }
-
-    fn heading(&self, index: usize, options: &Options) -> String {
-        let heading = format!("Challenge {}: {}", self.challenge, self.challenge.title());
-        if self.runs.len() == 1 {
-            return heading;
-        }
-        let faults = if options.nemesis.is_empty() { "without" } else { "with" };
-        format!("{heading}; run {} of {}, {faults} partitions", index + 1, self.runs.len())
-    }
-
-    /// The directory of a run. By default it is beside those of `quipu test`, so that `store/WORKLOAD/latest`
-    /// finds it.
-    fn directory(&self, index: usize, options: &Options) -> PathBuf {
-        match &self.flags.out {
-            Some(out) if self.runs.len() == 1 => out.clone(),
-            Some(out) => out.join((index + 1).to_string()),
-            None => {
-                let variant = if index > 0 { " partition" } else { "" };
-                place(None, options, &format!("challenge {}{variant} {}", self.challenge, self.label))
+        // The limits of 3d and 3e apply to their first run, which has no faults.
+        if let Some(last) = runs.iter_mut().rfind(|run| run.rounds.is_none()) {
+            for kind in &self.nemesis {
+                last.nemesis.extend((!last.nemesis.contains(kind)).then_some(*kind));
             }
         }
+        runs
     }
-}
-
-/// The result that an exit code stands for.
-const fn result_word(code: u8) -> &'static str {
-    match code {
-        0 => "passed",
-        1 => "failed",
-        2 => "unknown",
-        INTERRUPTED => "interrupted",
-        _ => "crashed",
-    }
-}
-
-/// The last line: the result of all runs together, with the goals that were missed.
-fn conclusion(challenge: Challenge, code: u8, runs: &[Json]) -> String {
-    let goals = runs.iter().filter_map(|run| run["goals"].as_array()).flatten();
-    let mut missed: Vec<&str> = Vec::new();
-    for goal in goals.filter(|goal| goal["status"] == "missed").filter_map(|goal| goal["goal"].as_str()) {
-        missed.extend((!missed.contains(&goal)).then_some(goal));
-    }
-    let (validity, words) = match code {
-        0 => (Validity::Valid, "passed".into()),
-        1 if missed.is_empty() => (Validity::Invalid, "failed".into()),
-        1 => (Validity::Invalid, format!("failed. Missed: {}", missed.join("; "))),
-        2 => (Validity::Unknown, "has no verdict: a run was inconclusive".into()),
-        INTERRUPTED => (Validity::Unknown, "was interrupted".into()),
-        _ => (Validity::Invalid, "failed: a node crashed".into()),
-    };
-    Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {words}."))
 }
 
 /// Parses the number of a challenge as people write it: `3d`, `3D`, `#3d`, `3-d`, `challenge-3d`, `03d`.

@@ -137,6 +137,8 @@ impl ReplayCommand {
             (Some(replacement), _) => words.extend(replacement.iter().cloned()),
             (None, Some(program)) => {
                 let step_timeout = self.program.step_timeout;
+                words.extend(step_timeout.map(|seconds| format!("--step-timeout={seconds}")));
+                words.extend(step_timeout.map(|_| "--virtual".to_owned()));
                 self.program = ProgramFlags::from_saved(&node_arguments, program)?;
                 self.program.step_timeout = step_timeout.or(self.program.step_timeout);
             }

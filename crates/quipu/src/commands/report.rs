@@ -49,6 +49,8 @@ impl Labels {
 pub(crate) enum Style {
     /// A summary for people.
     Summary,
+    /// The summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs.
+    Goals,
     /// The run as a list of steps, then the summary.
     Story,
     /// The results as one JSON document.
@@ -98,8 +100,21 @@ impl Finished<'_> {
                 story::lines(&told).iter().for_each(say);
                 say("");
                 self.print_summary();
+                self.print_verdict();
             }
-            Style::Summary => self.print_summary(),
+            Style::Summary => {
+                self.print_summary();
+                self.print_verdict();
+            }
+            Style::Goals => {
+                self.print_summary();
+                // A challenge's conclusion explains a failure only by its goals.
+                let has_unmet_goal =
+                    self.checked.goals.iter().any(|goal| goal.validity > Some(Validity::Valid));
+                if self.exit_code() > u8::from(has_unmet_goal) || self.checked.broken_protocol().is_some() {
+                    self.print_verdict();
+                }
+            }
         }
         Ok(self.exit_code())
     }
@@ -168,25 +183,33 @@ impl Finished<'_> {
         say(format!("files        {path}/ ({})", self.files().join(", ")));
         say(format!("page         {path}/index.html"));
         say(format!("again        {}", labels.command));
-        say("");
         if !checked.goals.is_empty() {
-            summary::goals(checked).iter().for_each(say);
             say("");
+            summary::goals(checked).iter().for_each(say);
         }
+    }
+
+    fn print_verdict(&self) {
+        let Self { run, checked, .. } = *self;
+        let paint = Paint::of_stdout();
+        say("");
         match &self.exited()[..] {
             _ if run.interrupted => say(unfinished(checked.verdict)),
             [] => {
-                let verdict = paint.verdict(checked.verdict);
+                let verdict = match checked.reservation() {
+                    Some(reservation) => {
+                        format!("{} {reservation}", paint.coloured(checked.verdict, "Valid."))
+                    }
+                    None => paint.verdict(checked.verdict),
+                };
                 match checked.broken_protocol() {
                     Some(why) => say(format!("{verdict} {why}.")),
                     None => say(verdict),
                 }
-                checked.reservation().into_iter().for_each(say);
             }
             exited => say(format!(
-                "Crashed: {} exited before the end, so the verdict \"{}\" does not count.",
-                exited.join(", "),
-                checked.verdict.sentence()
+                "Crashed: {} exited before the end, so the run has no verdict.",
+                exited.join(", ")
             )),
         }
     }

@@ -24,7 +24,7 @@ fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
     let folder = Folder::new();
     assert_eq!(folder.quipu("challenge").line("3b"), "Multi-node broadcast           not run");
 
-    let ended = folder.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1");
+    let ended = folder.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let missed = ended.line("missed");
     assert!(
@@ -32,7 +32,9 @@ fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
         "{missed}"
     );
     assert_eq!(ended.line("note"), "Maelstrom's own checks would call this run valid");
-    assert!(ended.stdout.ends_with("Challenge 3b failed. Missed: maximum latency below 5000 ms.\n"));
+    assert!(ended.line("Maelstrom").starts_with("valid") && ended.line("Quipu").starts_with("invalid"));
+    assert!(ended.line("not met").starts_with("the goal \"maximum latency below 5000 ms\""), "{ended:?}");
+    assert!(ended.stdout.ends_with("Challenge 3b failed.\n"));
     assert!(folder.read("store/broadcast/latest/results.edn").ends_with("\n :valid? false}\n"));
 
     assert!(folder.quipu("challenge").line("3b").contains("failed   built-in node broadcast --flush 6000"));
@@ -55,9 +57,61 @@ fn a_program_that_does_not_start_replaces_an_earlier_success() {
     assert_eq!(folder.quipu("challenge 1 --bin false").code, Some(255));
     assert!(folder.quipu("challenge").line("1 ").contains("crashed  false, seed "));
 
+    assert_eq!(folder.quipu("challenge 1").code, Some(0));
+    let listed = folder.quipu("challenge");
+    assert!(listed.line("1 ").contains("crashed  false"), "Quipu's solution leaves it there: {listed:?}");
+
     fs::write(folder.path("store/challenges/1.json"), "{").unwrap();
     let listed = folder.quipu("challenge");
     assert!(listed.code == Some(0) && listed.stderr.contains("1.json"), "{listed:?}");
+}
+
+#[test]
+fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
+    let folder = Folder::new();
+    let ended = folder.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    assert_eq!(ended.line("seeds"), "0 of 3 seeds passed; Maelstrom's own checks pass 1");
+
+    let again = folder.quipu(ended.line("again").strip_prefix("quipu").unwrap());
+    for label in ["operations", "missed", "again"] {
+        assert_eq!(again.line(label), ended.line(label));
+    }
+    let report = folder.quipu("challenge 3b --seeds 2 --strict --json").json();
+    assert_eq!(report["seeds"]["passed"], 2, "{report:#}");
+    assert_eq!(report["runs"][0]["options"]["concurrency"], 10, "two clients per node: {report:#}");
+}
+
+#[test]
+fn the_rounds_of_challenge_4_replay() {
+    let folder = Folder::new();
+    let ended = folder.quipu("challenge 4 --node gossip --seed 1 --out run");
+    assert_eq!((ended.code, ended.line("Maelstrom").split(',').next()), (Some(1), Some("valid")));
+    let replayed = folder.quipu("replay run/restarts");
+    assert_eq!(replayed.code, Some(1), "{replayed:?}");
+    assert!(replayed.line("missed").starts_with("nodes are stateless"), "{replayed:?}");
+}
+
+#[test]
+fn a_write_cycle_fails_only_where_quipu_is_stricter_than_maelstrom() {
+    let folder = Folder::new();
+    let history = "\
+{:type :invoke, :f :txn, :value [[:w 7 1] [:r 7 nil] [:w 8 1]], :process 0, :time 10, :index 0}
+{:type :invoke, :f :txn, :value [[:w 8 2] [:w 7 2] [:r 8 nil]], :process 1, :time 20, :index 1}
+{:type :ok, :f :txn, :value [[:w 7 1] [:r 7 2] [:w 8 1]], :process 0, :time 30, :index 2}
+{:type :ok, :f :txn, :value [[:w 8 2] [:w 7 2] [:r 8 1]], :process 1, :time 40, :index 3}
+";
+    fs::write(folder.path("history.edn"), history).unwrap();
+    let command = "analyze history.edn -w txn-rw-register --consistency-models read-uncommitted --out out";
+    assert_eq!(folder.quipu(command).code, Some(0));
+    let strict = folder.quipu(&format!("{command} --strict"));
+    assert!(strict.code == Some(1) && strict.stdout.contains("G0"), "{strict:?}");
+}
+
+#[test]
+fn the_short_help_fits_one_screen() {
+    let help = Folder::new().quipu("challenge -h").stdout;
+    assert!(help.lines().count() <= 24, "{help}");
 }
 
 #[test]

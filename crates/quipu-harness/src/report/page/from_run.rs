@@ -76,8 +76,7 @@ impl PageData {
 
 /// The challenge of a run, or else its workload.
 pub(crate) fn subject(options: &Options) -> String {
-    let title = options.challenge.map(|challenge| format!("Challenge {challenge}: {}", challenge.title()));
-    title.unwrap_or_else(|| options.workload.to_string())
+    options.run_title().unwrap_or_else(|| options.workload.to_string())
 }
 
 impl From<Validity> for Verdict {

@@ -370,6 +370,17 @@ impl World for ProcessWorld {
         self.send_text(self.now(), Endpoint::Node(from), Endpoint::Node(to), body);
     }
 
+    fn erase_disk(&mut self, node: u16) {
+        if let Err(error) = folders::make(&self.config.folders, &Endpoint::Node(node).to_string()) {
+            let problem = || format!("its directory could not be emptied for the restart: {error}");
+            self.mistakes.note(node, MistakeKind::NoInitOk, problem);
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        !self.initialising.is_empty()
+    }
+
     fn has_unheard_node(&self) -> bool {
         self.mistakes.list().iter().any(|mistake| mistake.kind.deafens())
     }

@@ -9,7 +9,7 @@ use quipu_harness::history::{Challenge, Options, Plan, Run};
 use quipu_harness::report::summary;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
 use crate::judged::log;
@@ -90,7 +90,57 @@ fn every_node_must_answer_its_final_read() {
     let tired = answering(NodeKind::Gossip, |(), cx, reply| {
         (cx.now().as_secs_f64() < 10.0 || cx.me().as_str() != "n1").then_some(reply)
     });
-    assert_eq!(missed("4", &tired), ["final-reads-present"]);
+    assert!(missed("4", &tired).contains(&"final-reads-present"));
+}
+
+/// The goals that a node does not meet in the two runs of challenge 4 that Maelstrom lacks.
+fn unmet_in_rounds(make: &MakeNode, seed: u64) -> Vec<&'static str> {
+    let runs = Challenge::Counter.runs(seed).into_iter().filter(|options| options.rounds.is_some());
+    let judged =
+        runs.map(|options| simulate(&options, &Plan::Random, world_seed(seed), make, true).expect("a run"));
+    let goals = judged.flat_map(|(_, checked)| checked.goals);
+    goals.filter(|goal| goal.validity > Some(Validity::Valid)).map(|goal| goal.name).collect()
+}
+
+#[test]
+fn flaky_counters_fail_challenge_4_with_every_seed() {
+    let flaky = [
+        ("cas", built_in(NodeKind::Cas, |_| {})),
+        ("keys", built_in(NodeKind::Keys, |_| {})),
+        ("identity swap", built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity)),
+        ("constant fence", built_in(NodeKind::Cas, |settings| settings.fence = Fence::Constant)),
+    ];
+    for (name, make) in flaky {
+        for seed in 0..100 {
+            assert!(unmet_in_rounds(&make, seed).contains(&"fresh-reads"), "{name}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn correct_counters_pass_challenge_4_with_every_seed() {
+    let correct = [
+        ("fenced cas", built_in(NodeKind::Cas, |settings| settings.fence = Fence::Fresh)),
+        ("fenced keys", built_in(NodeKind::Keys, |settings| settings.fence = Fence::Fresh)),
+        ("locked", built_in(NodeKind::Locked, |_| {})),
+        ("slots", built_in(NodeKind::Slots, |_| {})),
+        ("chain", built_in(NodeKind::Chain, |_| {})),
+    ];
+    for (name, make) in correct {
+        for seed in 0..100 {
+            assert_eq!(unmet_in_rounds(&make, seed), [""; 0], "{name}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_counter_must_be_stateless_and_use_the_store() {
+    let in_memory = built_in(NodeKind::Gossip, |_| {});
+    assert_eq!(missed("4", &in_memory), ["seq-kv-requests"]);
+    assert!(unmet_in_rounds(&in_memory, 1).contains(&"stateless"));
+
+    let on_disk = built_in(NodeKind::Gossip, |settings| settings.durable = true);
+    assert!(unmet_in_rounds(&on_disk, 1).contains(&"stateless"));
 }
 
 #[test]

@@ -13,9 +13,13 @@ use serde_json::{Value as Json, json};
 use crate::terminal::{Paint, complain, say};
 use crate::test_flags::program_name;
 
-/// Keeps the report of an attempt. A failure is only a warning, because the attempt has its verdict all the
-/// same.
+/// Keeps the report of an attempt, unless that of a built-in node would replace that of the user's program.
+///
+/// A failure is only a warning, because the attempt has its verdict all the same.
 pub(super) fn save(challenge: Challenge, report: &Json) {
+    if report["built-in?"] == true && load(challenge).is_some_and(|last| last["built-in?"] == false) {
+        return;
+    }
     let file = file(challenge);
     // Several attempts may end at once. Each replaces the whole file.
     let draft = file.with_extension(format!("draft-{}", std::process::id()));
@@ -52,7 +56,8 @@ pub(super) fn list(as_json: bool) {
         let last = load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
         say(format!("{:<3} {:<30} {last}", challenge.to_string(), challenge.title()));
     }
-    say(format!("\nTest your program with `{} challenge NUMBER --bin PROGRAM`.", program_name()));
+    say(format!("\nStart a solution with `{} new NUMBER --lang go|rust|python|js`.", program_name()));
+    say(format!("Test any program with `{} challenge NUMBER --bin PROGRAM`.", program_name()));
     say("Without --bin, Quipu's own solution runs.");
 }
 

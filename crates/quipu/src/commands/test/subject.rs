@@ -52,8 +52,18 @@ impl Subject<'_> {
 
     /// Runs one test, with its results in `out` or in the default directory.
     pub(crate) fn run(self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<Tested, Exit> {
+        self.run_as(self.command("test", options), options, out, repeat)
+    }
+
+    /// Like [`Subject::run`], for options that `quipu test` cannot express. `command` repeats the run.
+    pub(crate) fn run_as(
+        self,
+        command: String,
+        options: &Options,
+        out: Option<&Path>,
+        repeat: Repeat,
+    ) -> Result<Tested, Exit> {
         let folder = folder(out, options, &self.label(options.workload))?;
-        let command = self.command("test", options);
         if !self.is_real_time() {
             let saved = self.saved(options.clone(), world_seed(options.seed), None)?;
             return self.run_saved(saved, command, folder, repeat, interrupt::flow);
@@ -115,7 +125,8 @@ impl Subject<'_> {
         as_typed(&words)
     }
 
-    fn words(self, workload: Workload) -> Vec<String> {
+    /// The command-line arguments that select this subject.
+    pub(crate) fn words(self, workload: Workload) -> Vec<String> {
         self.program.words().unwrap_or_else(|| self.node.words(workload))
     }
 

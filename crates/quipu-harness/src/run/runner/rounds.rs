@@ -1,0 +1,174 @@
+//! Rounds of adds and reads that examine a counter after the load.
+//!
+//! A counter has the quiet time to show an add. Waiting that long in every round would take minutes in real time, so
+//! the nodes are read earlier, and only a reading that is still wrong after the whole quiet time counts. The last
+//! reading becomes the final reads of the run, which the checks of the workload judge.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use quipu_node::Rng;
+use quipu_sim::Fault;
+
+use super::Runner;
+use crate::history::{Action, Operation, Phase, Rounds};
+use crate::workload::acceptable_sums;
+
+/// The number of times that all nodes are restarted.
+const RESTARTS: u32 = 3;
+
+/// The time between the last acknowledgement and the kill. A node may release a lock after its reply.
+const GRACE: Duration = Duration::from_millis(50);
+
+/// The time for which the nodes stay down, so that no answer to the old process reaches the new one.
+const DOWNTIME: Duration = Duration::from_millis(200);
+
+/// The interval between readings while the nodes catch up.
+const READ_EVERY: Duration = Duration::from_millis(250);
+
+/// The waits between adds and reads, as shares of the quiet time, each with the number of right readings in a row that
+/// pass the test. A wrong reading moves on to the next longer wait.
+///
+/// On Maelstrom's store, the usual flaky counters are wrong in more than half of the readings, however long they wait.
+const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
+
+/// The adds of one round of stale reads: the number of changes by which the other nodes fall behind.
+///
+/// A node that polls the store halves its lag with each request. It is about 30 changes behind when the official load
+/// ends, so these rounds are no harder for it.
+const BURST: u32 = 4;
+
+/// The reads of all nodes at one time, as indices into the history.
+type Reading = Range<usize>;
+
+impl Runner<'_> {
+    /// Does the rounds, and makes their last reading the final reads.
+    pub(super) fn rounds(&mut self, rounds: Rounds, rng: &mut Rng) {
+        let last = match rounds {
+            Rounds::Restarts => self.restart_rounds(rng),
+            Rounds::StaleReads => self.stale_rounds(rng),
+        };
+        if !self.interrupted {
+            self.history[last].iter_mut().for_each(|read| read.is_final = true);
+        }
+    }
+
+    /// Restarts all nodes between adds. The adds after a restart expose a node that overwrites the store from memory.
+    fn restart_rounds(&mut self, rng: &mut Rng) -> Reading {
+        let readers = self.readers();
+        let mut reading = 0..0;
+        for round in 0..=2 * RESTARTS {
+            for worker in &readers {
+                self.add(*worker, rng);
+            }
+            if round % 2 == 1 {
+                self.restart_all();
+            }
+            reading = self.read_until_right();
+            if !self.is_right(&reading) {
+                break;
+            }
+        }
+        reading
+    }
+
+    /// Adds at one node while the others are idle, and then reads each node once.
+    fn stale_rounds(&mut self, rng: &mut Rng) -> Reading {
+        let mut reading = self.read_until_right();
+        if !self.is_right(&reading) {
+            return reading;
+        }
+        let mut writers = self.readers().into_iter().cycle();
+        'waits: for (share, rounds) in WAITS {
+            for writer in writers.by_ref().take(rounds as usize) {
+                // A node that does not answer would take a client timeout for each add.
+                let _ = (0..BURST).all(|_| self.add(writer, rng));
+                self.wait(Phase::Quiet, self.options.quiet_span().mul_f64(share));
+                reading = self.read_all();
+                if self.is_wrong(&reading) {
+                    continue 'waits;
+                }
+            }
+            // The last reading may lack an answer.
+            return if self.is_right(&reading) { reading } else { self.read_until_right() };
+        }
+        reading
+    }
+
+    /// Kills all nodes, erases their disks, and starts them again.
+    fn restart_all(&mut self) {
+        self.wait(Phase::Load, GRACE);
+        if self.interrupted {
+            return;
+        }
+        let nodes: Vec<_> = (0..self.options.node_count).collect();
+        self.inject(Fault::Kill(nodes.clone()));
+        self.wait(Phase::Recovery, DOWNTIME);
+        for node in &nodes {
+            self.world.erase_disk(*node);
+        }
+        self.inject(Fault::Restart(nodes));
+        while self.world.is_starting() && !self.interrupted {
+            self.wait(Phase::Recovery, Duration::from_millis(10));
+        }
+        self.active_faults.clear();
+        self.healed = self.world.now();
+    }
+
+    /// Adds a positive number, and waits for the outcome. Returns true if the add was acknowledged.
+    fn add(&mut self, worker: u32, rng: &mut Rng) -> bool {
+        if self.interrupted {
+            return false;
+        }
+        self.phase = Phase::Load;
+        let delta = 1 + rng.below(self.options.max_delta.saturating_sub(1).max(1));
+        self.invoke(worker, Action::Add(delta.cast_signed()), false);
+        self.drain();
+        self.healed = self.world.now();
+        self.history.last().is_some_and(Operation::is_ok)
+    }
+
+    /// Reads all nodes until they are right, or until the quiet time is over. A stale read is thus no failure.
+    fn read_until_right(&mut self) -> Reading {
+        let deadline = self.world.now() + self.options.quiet_span();
+        loop {
+            let is_last = self.world.now() >= deadline;
+            let reading = self.read_all();
+            if is_last || self.interrupted || self.is_right(&reading) {
+                return reading;
+            }
+            self.wait(Phase::Quiet, READ_EVERY);
+        }
+    }
+
+    fn read_all(&mut self) -> Reading {
+        let first = self.history.len();
+        if !self.interrupted {
+            self.phase = Phase::FinalReads;
+            for worker in self.readers() {
+                self.invoke(worker, Action::Read, false);
+            }
+            self.drain();
+        }
+        first..self.history.len()
+    }
+
+    /// One worker of each node.
+    fn readers(&self) -> Vec<u32> {
+        let mut nodes = BTreeSet::new();
+        (0..self.options.workers()).filter(|worker| nodes.insert(self.options.node_of(*worker))).collect()
+    }
+
+    /// True if every node answered with an acceptable sum.
+    fn is_right(&self, reading: &Reading) -> bool {
+        self.history[reading.clone()].iter().all(|read| read.counter().is_some()) && !self.is_wrong(reading)
+    }
+
+    /// True if a node answered with a sum that is not acceptable.
+    fn is_wrong(&self, reading: &Reading) -> bool {
+        let acceptable = acceptable_sums(&self.history);
+        let mut sums = self.history[reading.clone()].iter().filter_map(Operation::counter);
+        sums.any(|sum| !acceptable.contains(sum))
+    }
+}

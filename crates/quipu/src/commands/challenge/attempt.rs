@@ -1,0 +1,238 @@
+//! One attempt at a challenge: its runs with one seed, and the verdict on all of them.
+
+use std::path::{Path, PathBuf};
+
+use quipu_harness::check::{Goal, Validity};
+use quipu_harness::history::{Challenge, Options, Rounds};
+use quipu_harness::report::results;
+use serde_json::{Value as Json, json};
+
+use crate::commands::report::{CRASH, Style, place};
+use crate::commands::test::{Repeat, Subject, Tested};
+use crate::exit::Exit;
+use crate::interrupt::INTERRUPTED;
+use crate::terminal::{Paint, complain, say};
+
+/// The runs of a challenge with one seed.
+pub(super) struct Attempt<'a> {
+    pub challenge: Challenge,
+    pub seed: u64,
+    pub subject: Subject<'a>,
+    /// The shell command that repeats the attempt.
+    pub command: String,
+    pub runs: Vec<Options>,
+}
+
+/// The output of each run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Output {
+    /// Its files and its summary.
+    Summary,
+    /// Its files, and a heading on stderr.
+    Files,
+    /// Nothing but the logs of its nodes.
+    Nothing,
+}
+
+/// The result of an attempt.
+pub(super) struct Outcome {
+    /// The exit code.
+    pub code: u8,
+    /// The error that ended the attempt early.
+    pub error: Option<Exit>,
+    /// The verdict of Maelstrom's checks on the official runs. `None` if none of them was finished.
+    pub maelstrom: Option<Validity>,
+    /// The goals that were missed or could not be checked, each once.
+    pub unmet: Vec<Goal>,
+    /// The results of the runs.
+    results: Vec<Json>,
+}
+
+impl Attempt<'_> {
+    /// Does the runs, until one crashes or is interrupted. `out` replaces the default directory.
+    pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
+        let mut outcome =
+            Outcome { code: 0, error: None, maelstrom: None, unmet: Vec::new(), results: Vec::new() };
+        let (mut worst, mut counts_wrong) = (Validity::Valid, false);
+        for (index, options) in self.runs.iter().enumerate() {
+            // Rounds would show the same failure again, under a misleading name.
+            if options.rounds.is_some() && counts_wrong {
+                break;
+            }
+            let repeat = if index == 0 { repeat } else { Repeat::Once };
+            let tested = match self.run_one(index, &self.directory(out, index), output, repeat) {
+                Ok(tested) => tested,
+                Err(error) => return Outcome { code: CRASH, error: Some(error), ..outcome },
+            };
+            outcome.note(options, &tested);
+            let (code, checked) = (tested.finished(options).exit_code(), &tested.checked);
+            if code != checked.verdict.exit_code() {
+                return Outcome { code, ..outcome };
+            }
+            worst = worst.max(checked.verdict);
+            counts_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
+        }
+        Outcome { code: worst.exit_code(), ..outcome }
+    }
+
+    /// The report of the attempt, as `--json` prints it.
+    pub(super) fn report(&self, outcome: &Outcome) -> Json {
+        json!({
+            "challenge": self.challenge.to_string(),
+            "title": self.challenge.title(),
+            "result": result_word(outcome.code),
+            "maelstrom-valid?": outcome.maelstrom.map(Validity::to_json),
+            "node": self.label(),
+            "built-in?": self.subject.program.bin.is_none(),
+            "seed": self.seed,
+            "command": self.command,
+            "runs": outcome.results,
+        })
+    }
+
+    /// The name of the node or the program.
+    pub(super) fn label(&self) -> String {
+        self.subject.label(self.runs[0].workload)
+    }
+
+    fn run_one(
+        &self,
+        index: usize,
+        directory: &Path,
+        output: Output,
+        repeat: Repeat,
+    ) -> Result<Tested, Exit> {
+        let options = &self.runs[index];
+        let mut heading = options.run_title().unwrap_or_default();
+        if self.runs.len() > 1 {
+            heading = format!("{heading} (run {} of {})", index + 1, self.runs.len());
+        }
+        match output {
+            Output::Summary => {
+                say(format!("{}{}", if index > 0 { "\n" } else { "" }, Paint::of_stdout().bold(&heading)));
+                options.rounds.map(description).into_iter().for_each(say);
+                say("");
+            }
+            Output::Files => complain(heading),
+            Output::Nothing => {}
+        }
+        let tested = self.subject.run_as(self.command.clone(), options, Some(directory), repeat)?;
+        match output {
+            Output::Summary => drop(tested.finished(options).report(Style::Goals)?),
+            Output::Files => drop(tested.finished(options).write()?),
+            Output::Nothing => {}
+        }
+        Ok(tested)
+    }
+
+    /// The directory of a run. By default it is beside those of `quipu test`, so that `store/WORKLOAD/latest`
+    /// finds it.
+    fn directory(&self, out: Option<&Path>, index: usize) -> PathBuf {
+        let options = &self.runs[index];
+        let variant = match options.rounds {
+            Some(Rounds::Restarts) => "restarts",
+            Some(Rounds::StaleReads) => "stale-reads",
+            None if index > 0 => "partition",
+            None => "",
+        };
+        let official = self.runs.iter().filter(|run| run.rounds.is_none()).count();
+        match out {
+            Some(out) if options.rounds.is_some() => out.join(variant),
+            Some(out) if official == 1 => out.to_owned(),
+            Some(out) => out.join((index + 1).to_string()),
+            None => place(None, options, &format!("challenge {} {variant} {}", self.challenge, self.label())),
+        }
+    }
+}
+
+impl Outcome {
+    /// The last lines: advice, both verdicts, and the result with the goals that were not met.
+    pub(super) fn conclusion(&self, challenge: Challenge) -> Vec<String> {
+        let (validity, words) = match self.code {
+            0 => (Validity::Valid, "passed"),
+            1 => (Validity::Invalid, "failed"),
+            2 => (Validity::Unknown, "has no verdict: a run was inconclusive"),
+            INTERRUPTED => (Validity::Unknown, "was interrupted"),
+            _ => (Validity::Invalid, "failed: a node crashed"),
+        };
+        let mut lines = Vec::new();
+        if let Some(maelstrom) = self.maelstrom.filter(|_| self.code <= 2) {
+            lines.push(format!("Maelstrom    {}, by its own checks of the official test", maelstrom.word()));
+            lines.push(format!("Quipu        {}, by all goals of the challenge", validity.word()));
+        }
+        for goal in self.unmet.iter().filter(|_| self.code != INTERRUPTED) {
+            let is_missed = goal.validity == Some(Validity::Invalid);
+            lines.push(format!(
+                "{:<12} {}",
+                if is_missed { "not met" } else { "not checked" },
+                goal.quoted()
+            ));
+            lines.extend(advice(goal.name).filter(|_| is_missed).map(|advice| format!("{:13}{advice}", "")));
+        }
+        lines.push(Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {words}.")));
+        lines
+    }
+
+    /// Adds a finished run.
+    fn note(&mut self, options: &Options, tested: &Tested) {
+        let Tested { labels, run, checked, folder, .. } = tested;
+        if options.rounds.is_none() {
+            self.maelstrom = self.maelstrom.max(Some(checked.maelstrom));
+        }
+        for goal in checked.goals.iter().filter(|goal| goal.validity > Some(Validity::Valid)) {
+            if !self.unmet.iter().any(|known| (known.name, known.validity) == (goal.name, goal.validity)) {
+                self.unmet.push(goal.clone());
+            }
+        }
+        let all = results::to_json(options, &labels.node, run, checked);
+        let mut result = json!({
+            "result": result_word(tested.finished(options).exit_code()),
+            "directory": folder.path().display().to_string(),
+            "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
+        });
+        for name in ["valid?", "maelstrom-valid?", "options", "fault-counts", "failure-kinds"] {
+            result[name] = all[name].clone();
+        }
+        self.results.push(result);
+    }
+}
+
+/// The result that an exit code stands for.
+pub(super) const fn result_word(code: u8) -> &'static str {
+    match code {
+        0 => "passed",
+        1 => "failed",
+        2 => "unknown",
+        INTERRUPTED => "interrupted",
+        _ => "crashed",
+    }
+}
+
+/// Describes a run that Maelstrom does not have.
+const fn description(rounds: Rounds) -> &'static str {
+    match rounds {
+        Rounds::Restarts => {
+            "Between adds, all nodes are killed. They start with empty directories, and receive `init` again."
+        }
+        Rounds::StaleReads => {
+            "Two clients use each node at once. Then, in rounds, one node adds and each node is read once."
+        }
+    }
+}
+
+/// The usual cure for a missed goal whose wording does not tell it.
+fn advice(goal: &str) -> Option<&'static str> {
+    Some(match goal {
+        "seq-kv-requests" => "Keep the count in seq-kv, not in memory or in another store.",
+        "stateless" => {
+            "Store each add before `add_ok`. Do not overwrite a key at `init`, or with a total from memory."
+        }
+        "overlapping-requests" => {
+            "A node may receive an add while it still waits for the store on behalf of another."
+        }
+        "fresh-reads" => {
+            "seq-kv may return an old value at any time, until the node changes something in the store."
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,114 @@
+//! `quipu challenge --seeds`: attempts with many seeds, and the first failure in full.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use quipu_harness::check::Validity;
+use quipu_harness::run::program::Scratch;
+use quipu_harness::words::counted;
+use serde_json::{Value as Json, json};
+
+use super::attempt::{Attempt, Outcome, Output, result_word};
+use crate::commands::test::Repeat;
+use crate::exit::Exit;
+use crate::interrupt::{self, INTERRUPTED};
+use crate::terminal::Steps;
+
+/// The results of the seeds so far.
+#[derive(Default)]
+pub(super) struct Tally {
+    seeds: u64,
+    passed: u64,
+    /// The number of seeds that Maelstrom's checks call valid.
+    maelstrom_passed: u64,
+    /// The number of seeds that did not meet each goal.
+    unmet: BTreeMap<String, u64>,
+    /// The seeds that did not pass, with their exit codes.
+    failures: Vec<(u64, u8)>,
+}
+
+impl Tally {
+    /// Runs the attempts. Also returns the one that decides the result: the first with the worst exit code.
+    ///
+    /// A seed in virtual time can be repeated, so it leaves no files. One in real time keeps them, in `out/SEED`.
+    pub(super) fn run<'a>(
+        attempts: impl Iterator<Item = Attempt<'a>>,
+        count: u64,
+        out: Option<&Path>,
+    ) -> Result<(Self, Attempt<'a>, Outcome), Exit> {
+        let (mut tally, steps) = (Self::default(), Steps::new(count));
+        let mut worst: Option<(Attempt<'a>, Outcome)> = None;
+        for attempt in attempts {
+            let outcome = if attempt.subject.is_real_time() {
+                let out = out.map(|out| out.join(attempt.seed.to_string()));
+                attempt.run(out.as_deref(), Output::Files, Repeat::Once)
+            } else {
+                let scratch = Scratch::create().map_err(|error| {
+                    Exit::usage(format!(
+                        "cannot write to {}: {error}; set TMPDIR",
+                        std::env::temp_dir().display()
+                    ))
+                })?;
+                attempt.run(Some(scratch.path()), Output::Nothing, Repeat::Once)
+            };
+            let ends = outcome.error.is_some() || interrupt::is_asked();
+            tally.note(attempt.seed, &outcome);
+            if worst.as_ref().is_none_or(|(_, worst)| severity(outcome.code) > severity(worst.code)) {
+                worst = Some((attempt, outcome));
+            }
+            steps.tell(tally.seeds, || format!("{} passed", tally.passed));
+            if ends {
+                break;
+            }
+        }
+        steps.finish();
+        let (attempt, outcome) = worst.ok_or_else(|| Exit::usage("--seeds: must be at least 1"))?;
+        Ok((tally, attempt, outcome))
+    }
+
+    /// The counts as lines of a summary.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let all = counted(self.seeds, "seed");
+        let mut lines = vec![format!(
+            "seeds        {} of {all} passed; Maelstrom's own checks pass {}",
+            self.passed, self.maelstrom_passed
+        )];
+        let unmet = self.unmet.iter();
+        lines.extend(unmet.map(|(goal, seeds)| format!("{:13}{seeds} did not meet the goal \"{goal}\"", "")));
+        lines
+    }
+
+    /// The counts in the form used in the report.
+    pub(super) fn to_json(&self) -> Json {
+        let failure = |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_word(*code) });
+        json!({
+            "count": self.seeds,
+            "passed": self.passed,
+            "maelstrom-passed": self.maelstrom_passed,
+            "unmet-goals": self.unmet,
+            "failures": self.failures.iter().map(failure).collect::<Json>(),
+        })
+    }
+
+    fn note(&mut self, seed: u64, outcome: &Outcome) {
+        match outcome.code {
+            INTERRUPTED => return,
+            0 => self.passed += 1,
+            code => self.failures.push((seed, code)),
+        }
+        self.seeds += 1;
+        self.maelstrom_passed += u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.code <= 2);
+        for goal in &outcome.unmet {
+            *self.unmet.entry(goal.demand.clone()).or_default() += 1;
+        }
+    }
+}
+
+/// Orders exit codes: passed, unknown, failed, interrupted, crashed.
+const fn severity(code: u8) -> u8 {
+    match code {
+        1 => 2,
+        2 => 1,
+        code => code,
+    }
+}
