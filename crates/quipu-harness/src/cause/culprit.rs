@@ -46,7 +46,7 @@ fn node(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
 }
 
 /// A wrong final read, a wrong reply, a part of a contradiction, or else an operation that did not succeed.
-fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
+pub(super) fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
     let wrong_finals = &checked.workload().wrong_finals;
     let is_wrong_final = |op: &Operation| op.is_final && wrong_finals.contains(&op.process);
     let wrong_final = run.history.iter().position(is_wrong_final);

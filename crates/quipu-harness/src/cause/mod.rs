@@ -10,8 +10,8 @@
 //!
 //! A request that is answered late or not at all is explained by what its node sent and received meanwhile.
 //!
-//! The internal behaviour of nodes is not examined. A program that computes wrong values without any of these mistakes
-//! gets no cause.
+//! The internal behaviour of nodes is not examined. If none of these mistakes fits a wrong reply, the cause states only
+//! what the reply was based on.
 
 mod apart;
 pub(crate) mod culprit;
@@ -24,6 +24,7 @@ mod peer_counter;
 mod reading;
 mod rounding;
 mod set;
+mod source;
 mod stale;
 mod store_changes;
 mod store_counter;
@@ -37,6 +38,7 @@ mod wait;
 
 use std::collections::BTreeMap;
 
+use quipu_histories::transaction::Anomaly;
 use serde_json::{Value as Json, json};
 
 use apart::of_separate_nodes;
@@ -45,12 +47,12 @@ use crate::check::{Cause, CauseKind, Checked, Validity};
 use crate::history::{Operation, Options, Run, Workload};
 use ids::of_duplicate_ids;
 pub use judge::judge;
-use overwritten::of_lost_messages;
+use overwritten::{of_lost_commits, of_lost_messages};
 use set::of_missing_elements;
 use stale::of_old_answers;
 use story::Sentence;
 use timeline::Timeline;
-use transactions::of_anomaly;
+use transactions::{of_anomaly, of_dirty_read};
 
 /// Finds the causes of a run that is not valid, the most important first. Returns none for a valid run, if the trace was
 /// not recorded, or if nothing is found. The cost is linear in the trace for each of a few wrong reads.
@@ -61,7 +63,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     let timeline = Timeline::new(run, options.node_count);
     let mut causes = Vec::new();
     if checked.verdict == Validity::Invalid {
-        causes = of_workload(options.workload, &timeline, checked);
+        causes = of_workload(options, &timeline, checked);
     }
     let is_wrong = checked.workload().validity == Validity::Invalid;
     if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(|cause| cause.sure) {
@@ -70,6 +72,10 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     // A wrong result is worse than a missing one, but a guess about it is not.
     let place = causes.iter().take_while(|cause| cause.sure).count();
     causes.splice(place..place, unserved::of_failed_check(options, &timeline, checked));
+    if causes.is_empty() && checked.verdict == Validity::Invalid {
+        let wrong = culprit::wrong_operation(options, run, checked);
+        causes.extend(wrong.and_then(|operation| source::of_reply(&timeline, operation)));
+    }
     if causes.is_empty() && !run.interrupted {
         causes.extend(unserved::of_any_request(&timeline));
     }
@@ -83,10 +89,10 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
 }
 
 /// Searches for the mistakes that programs make in a workload.
-fn of_workload(workload: Workload, timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
+fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
     let finding = checked.workload();
     let blamed = || finding.blamed.iter().copied();
-    let cause = match workload {
+    let cause = match options.workload {
         Workload::GCounter | Workload::PnCounter | Workload::BoundedCounter => {
             return of_wrong_sums(timeline, checked);
         }
@@ -96,13 +102,23 @@ fn of_workload(workload: Workload, timeline: &Timeline<'_>, checked: &Checked) -
             let sources = finding.proofs.iter().flat_map(|proof| &proof.sources).copied();
             of_separate_nodes(timeline, blamed().take(8).chain(sources), "linearizability")
         }),
+        Workload::Kafka if finding.validity == Validity::Valid => {
+            let examples = checked.reads.iter().flat_map(|check| &check.examples);
+            of_lost_commits(timeline, examples.map(|example| example.operation))
+        }
         Workload::Kafka => of_lost_messages(timeline, blamed()).or_else(|| {
             // A message that no poll returned contradicts the last polls.
             let last = last_polls(&timeline.run.history);
             of_separate_nodes(timeline, blamed().take(8).chain(last), "logs")
         }),
         Workload::TxnListAppend | Workload::TxnRwRegister => {
-            of_anomaly(timeline, blamed()).or_else(|| of_separate_nodes(timeline, blamed(), "transactions"))
+            let models = options.consistency_models.list();
+            let is_forbidden = models.iter().any(|model| model.forbids(Anomaly::IntermediateRead));
+            let dirty = is_forbidden.then(|| of_dirty_read(timeline, &finding.blamed));
+            dirty
+                .flatten()
+                .or_else(|| of_anomaly(timeline, blamed()))
+                .or_else(|| of_separate_nodes(timeline, blamed(), "transactions"))
         }
         Workload::Echo
         | Workload::Counters
@@ -154,7 +170,8 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
         let fits = |amount: i128| value.checked_add(amount).is_some_and(|sum| acceptable.contains(sum));
         let is_named = causes.iter().any(|cause| cause.lesson == "compare-and-swap");
         let ignored = || (!is_named).then(|| swaps::of_counter(timeline, fits)).flatten();
-        causes.extend(rounded.or_else(ignored));
+        let unread = || store_counter::of_unread_keys(timeline, acceptable, first);
+        causes.extend(rounded.or_else(unread).or_else(ignored));
         causes.sort_by_key(|cause| !cause.sure);
     }
     if causes.is_empty() {

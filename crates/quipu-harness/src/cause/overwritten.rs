@@ -1,4 +1,4 @@
-//! Messages that are missing from a log because a node wrote the log back without them.
+//! Messages and committed offsets that are missing because a node wrote a value back without them.
 
 use quipu_node::{KvRequest, Value};
 
@@ -54,6 +54,45 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         message: Some(write.question),
         told_by: told_by.chain([asked.request]).chain(asked.reply.map(|(id, _)| id)).collect(),
         requests: Vec::new(),
+    })
+}
+
+/// The cause of a missing or low offset in one of these listings, if a write removed or lowered it in a stored map.
+pub(super) fn of_lost_commits(
+    timeline: &Timeline<'_>,
+    listings: impl IntoIterator<Item = usize>,
+) -> Option<Cause> {
+    listings.into_iter().find_map(|listing| {
+        let Action::Assign { keys: logs, .. } = &timeline.run.history[listing].action else { return None };
+        let answers = timeline.answers_during(listing);
+        let mut pairs = answers.iter().flat_map(|read| logs.iter().map(move |log| (read, log)));
+        pairs.find_map(|(read, log)| lost_commit(timeline, listing, read, *log))
+    })
+}
+
+fn lost_commit(timeline: &Timeline<'_>, listing: usize, read: &Exchange<'_>, log: u64) -> Option<Cause> {
+    let (key, field) = (key_of(read)?, log.to_string());
+    let offset = |offsets: Option<&Value>| offsets?.get(&field)?.as_int();
+    let earlier = timeline.exchanges.iter().rev().filter(|it| it.served < read.served && it.seen.changed);
+    let mut changes = earlier.filter(|it| (it.service, key_of(it)) == (read.service, Some(key)));
+    let write = changes.find(|it| offset(it.seen.held.as_ref()) > offset(read.seen.held.as_ref()))?;
+    let before = changes.next()?;
+    let what = offset(write.put()).map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
+    let sentence = format!(
+        "Commit overwritten: key {key} in {} held the offset {} for log {log}, until n{} replaced its value by one \
+         with {what} for that log",
+        read.service,
+        offset(write.seen.held.as_ref())?,
+        write.node
+    );
+    let asked = timeline.operations[listing];
+    let told_by = [before, write, read].into_iter().flat_map(Exchange::messages);
+    Some(Cause {
+        sure: true,
+        operation: Some(listing),
+        message: Some(write.question),
+        told_by: told_by.chain([asked.request]).chain(asked.reply.map(|(id, _)| id)).collect(),
+        ..Cause::possible(CauseKind::LostUpdate, "logs", sentence)
     })
 }
 

@@ -11,6 +11,9 @@ use super::{Cause, CauseKind};
 /// Maximum length of a value in a sentence, in characters.
 const VALUE_CHARS: usize = 40;
 
+/// Maximum number of combinations of answers that are tried for a sum.
+const CHOICES_MAX: usize = 256;
+
 /// A key of a service.
 pub(super) type Key<'a> = (Service, &'a Value);
 
@@ -64,21 +67,32 @@ impl<'a> Rests<'a> {
         Some(Self { answers: vec![*last], newest: newest?, from_memory: true })
     }
 
-    /// The newest answer for each key, if they add up to `value`.
+    /// One answer for each key, such that they add up to `value`. Concurrent reads at one node ask for the same keys,
+    /// so there may be a choice. `during` has the newest answers first, and these are preferred.
     fn sum(value: i128, during: &[Exchange<'a>]) -> Option<Self> {
-        let mut newest_of_key: BTreeMap<Key<'a>, Exchange<'a>> = BTreeMap::new();
+        let mut of_key: BTreeMap<Key<'a>, Vec<Exchange<'a>>> = BTreeMap::new();
         for exchange in during {
             if let KvRequest::Read { key } = &exchange.seen.request {
-                newest_of_key.entry((exchange.service, key)).or_insert(*exchange);
+                let answers = of_key.entry((exchange.service, key)).or_default();
+                if answers.iter().all(|newer| newer.seen.held != exchange.seen.held) {
+                    answers.push(*exchange);
+                }
             }
         }
-        let answers: Vec<_> = newest_of_key.into_values().collect();
-        let sum = |of: fn(&Exchange<'a>) -> Option<&'a Value>| {
+        let mut choices = vec![Vec::new()];
+        for answers in of_key.values() {
+            let extended = answers.iter().flat_map(|answer| {
+                choices.iter().map(move |chosen: &Vec<Exchange<'a>>| [chosen.as_slice(), &[*answer]].concat())
+            });
+            choices = extended.take(CHOICES_MAX).collect();
+        }
+        let sum = |answers: &[Exchange<'a>], of: fn(&Exchange<'a>) -> Option<&'a Value>| {
             answers.iter().map(|exchange| number(of(exchange))).sum::<Option<i128>>()
         };
-        let shown = sum(|exchange| exchange.seen.held.as_ref())?;
-        let newest = sum(|exchange| exchange.seen.latest.as_ref())?;
-        (shown == value && answers.len() > 1).then_some(Self { answers, newest, from_memory: false })
+        let answers =
+            choices.into_iter().find(|it| sum(it, |answer| answer.seen.held.as_ref()) == Some(value))?;
+        let newest = sum(&answers, |answer| answer.seen.latest.as_ref())?;
+        (answers.len() > 1).then_some(Self { answers, newest, from_memory: false })
     }
 
     /// The keys that were read.

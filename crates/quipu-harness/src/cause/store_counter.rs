@@ -1,5 +1,7 @@
 //! Causes of wrong final reads of a counter that is kept in a service.
 
+use std::collections::BTreeMap;
+
 use super::reading::number;
 use super::stale::{Rests, key_of};
 use super::store_changes::{Again, Changes, Lost};
@@ -50,6 +52,50 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
     }
     causes.extend(rests.stale(timeline, read, false));
     causes
+}
+
+/// Explains a read that lacks exactly the counts under keys which its node has not asked for since it started.
+pub(super) fn of_unread_keys(
+    timeline: &Timeline<'_>,
+    acceptable: &AcceptableSums,
+    read: usize,
+) -> Option<Cause> {
+    let (op, asked) = (&timeline.run.history[read], timeline.operations[read]);
+    let (node, value, (reply, replied)) = (op.node, op.counter()?, asked.reply?);
+    let life = timeline.life(node, replied);
+    let earlier = || timeline.exchanges.iter().take_while(|exchange| exchange.served < replied);
+    let key = |exchange: &Exchange<'_>| Some((exchange.service, key_of(exchange)?.clone()));
+
+    let mut unread: BTreeMap<_, _> =
+        earlier().filter(|it| it.seen.changed).filter_map(|change| Some((key(change)?, change))).collect();
+    for own in earlier().filter(|it| it.node == node && timeline.life(node, it.served) == life) {
+        if let Some(key) = key(own) {
+            unread.remove(&key);
+        }
+    }
+    unread.retain(|_, change| number(change.put()).is_some_and(|count| count != 0));
+    let missing = unread.values().filter_map(|change| number(change.put())).try_fold(0, i128::checked_add)?;
+    let ((service, first), change) = unread.first_key_value()?;
+    if !acceptable.contains(value.checked_add(missing)?) {
+        return None;
+    }
+
+    let (kind, lesson, since) = match life {
+        0 => (CauseKind::NeverTold, "key-per-node", ""),
+        _ => (CauseKind::Forgotten, "amnesia", " since its restart"),
+    };
+    let sentence = format!(
+        "Key not read: n{node} answered {value}, but has not read key {first}{since}, which holds {} in {service}{}",
+        change.put()?,
+        first_of(unread.len())
+    );
+    Some(Cause {
+        sure: true,
+        operation: Some(read),
+        message: Some(reply),
+        told_by: change.messages().chain([asked.request, reply]).collect(),
+        ..Cause::possible(kind, lesson, sentence)
+    })
 }
 
 fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {

@@ -155,6 +155,17 @@ impl<'a> Timeline<'a> {
         self.passages.get(&exchange.answer?)?.received.first().copied()
     }
 
+    /// The answers of services that an operation's node received between the request and its reply, in order. Some
+    /// may belong to other operations in progress.
+    pub(super) fn answers_during(&self, operation: usize) -> Vec<Exchange<'a>> {
+        let (node, asked) = (self.run.history[operation].node, self.operations[operation]);
+        let Some((received, (_, replied))) = asked.received.zip(asked.reply) else { return Vec::new() };
+        let since = self.exchanges.partition_point(|exchange| exchange.served < received);
+        let during = self.exchanges[since..].iter().take_while(|exchange| exchange.served < replied);
+        let is_known = |exchange: &&Exchange<'a>| self.known(exchange).is_some_and(|known| known < replied);
+        during.filter(|exchange| exchange.node == node).filter(is_known).copied().collect()
+    }
+
     /// The time at which the node asked.
     pub(super) fn asked(&self, exchange: &Exchange<'_>) -> usize {
         self.passages.get(&exchange.question).map_or(exchange.served, |question| question.sent)

@@ -1,11 +1,15 @@
-//! Transactions that saw an old state of a service, or that a node refused without undoing them.
+//! Transactions that saw an intermediate value or an old state, or that a node refused without undoing them.
 
-use quipu_node::{KvRequest, MicroOperation};
+use quipu_node::{MicroKind, MicroOperation};
 
 use super::stale::stale_read;
-use super::timeline::{Exchange, Timeline};
+use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 use crate::history::{Action, Outcome};
+use crate::workload::transaction_results;
+
+/// Maximum number of transactions that are searched for a dirty read.
+const TRANSACTIONS_MAX: usize = 64;
 
 /// The cause of an anomaly among these transactions.
 pub(super) fn of_anomaly(
@@ -31,6 +35,49 @@ pub(super) fn of_anomaly(
     })
 }
 
+/// Finds one of these transactions that read a value which another of them went on to replace (G1b).
+pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> Option<Cause> {
+    let transactions = &transactions[..transactions.len().min(TRANSACTIONS_MAX)];
+    let pairs = transactions.iter().flat_map(|reader| transactions.iter().map(|writer| (*reader, *writer)));
+    pairs
+        .filter(|(reader, writer)| reader != writer)
+        .find_map(|(reader, writer)| dirty_read(timeline, reader, writer))
+}
+
+fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<Cause> {
+    let (reading, writing) = (&timeline.run.history[reader], &timeline.run.history[writer]);
+    let (seen, done) = (transaction_results(reading)?, transaction_results(writing)?);
+    let writes = done.iter().filter(|step| step.kind == MicroKind::Write);
+    let (early, last) = writes.clone().find_map(|write| {
+        let is_read = |step: &MicroOperation| {
+            step.kind == MicroKind::Read && (&step.key, &step.value) == (&write.key, &write.value)
+        };
+        let last = writes.clone().rfind(|later| later.key == write.key)?;
+        (last.value != write.value && seen.iter().any(is_read)).then_some((write, last))
+    })?;
+    let stored = timeline.answers_during(writer).into_iter().find(|it| it.put() == Some(&early.value));
+    let how = stored.map_or_else(|| "visible".into(), |stored| format!("visible in {}", stored.service));
+    let sentence = format!(
+        "Dirty read: n{} made the value {} of key {} {how}, although the same transaction went on to write {}; \
+         a transaction at n{} read it",
+        writing.node, early.value, early.key, last.value, reading.node
+    );
+    let messages = |operation: usize| {
+        let asked = timeline.operations[operation];
+        [asked.request].into_iter().chain(asked.reply.map(|(id, _)| id))
+    };
+    Some(Cause {
+        sure: true,
+        operation: Some(writer),
+        message: stored.map(|stored| stored.question).or_else(|| messages(reader).last()),
+        told_by: messages(writer)
+            .chain(messages(reader))
+            .chain(stored.iter().flat_map(|it| it.messages()))
+            .collect(),
+        ..Cause::possible(CauseKind::DirtyRead, "transactions", sentence)
+    })
+}
+
 type Found = (CauseKind, String, Option<u64>, Vec<u64>);
 
 /// A failed transaction takes part in an anomaly only if others saw its writes.
@@ -49,13 +96,9 @@ fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
 
 /// Finds a transaction whose last answer from a service showed an old state.
 fn old(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
-    let node = timeline.run.history[transaction].node;
-    let asked = timeline.operations[transaction];
-    let (received, (_, replied)) = (asked.received?, asked.reply?);
-    let is_known = |exchange: &&Exchange<'_>| timeline.known(exchange).is_some_and(|known| known < replied);
-    let own = timeline.exchanges.iter().rev().filter(|exchange| exchange.node == node);
-    let last = own.filter(is_known).take_while(|exchange| exchange.served > received).next()?;
-    let is_old = matches!(last.seen.request, KvRequest::Read { .. }) && last.seen.held != last.seen.latest;
+    let answers = timeline.answers_during(transaction);
+    let last = answers.last()?;
+    let is_old = last.is_read() && last.seen.held != last.seen.latest;
     let sentence = stale_read(last)?;
     is_old.then(|| (CauseKind::StaleAnswer, sentence, last.answer, last.messages().collect()))
 }

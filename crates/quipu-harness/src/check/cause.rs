@@ -79,4 +79,8 @@ pub enum CauseKind {
     LockHeld,
     /// A request was answered late, with an error or not at all, for another reason.
     Unserved,
+    /// A transaction's write became visible before the transaction had ended.
+    DirtyRead,
+    /// A reply is wrong for no known reason. The sentence tells what it was based on.
+    Unexplained,
 }

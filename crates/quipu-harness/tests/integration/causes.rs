@@ -3,16 +3,20 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_harness::check::Validity;
 use quipu_harness::check::{Cause, CauseKind};
-use quipu_harness::history::{NemesisKind, Options, Plan, SeqKv, Workload};
+use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, SeqKv, Workload};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
-use quipu_node::{Answer, Cx, Event, KvRequest, Node, QuestionId, Reply, ReplyTo, Request, Service, Value};
+use quipu_node::{
+    Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, QuestionId, Reply,
+    ReplyTo, Request, Service, Value,
+};
 
 fn counter() -> Options {
     Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 5, ..Options::default() }
@@ -57,6 +61,8 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
     let keys = built_in(NodeKind::Keys, |_| {});
     let found = all_are(&keys, &counter(), CauseKind::StaleAnswer, "key-per-node");
     assert!(found[0].sentence.contains(" for key total-n"), "{found:?}");
+    // The answers for two concurrent reads are mixed in the trace.
+    all_are(&keys, &Options { concurrency: 6, ..counter() }, CauseKind::StaleAnswer, "key-per-node");
     let adversary = Options { seq_kv: SeqKv::Adversary, ..counter() };
     all_are(&cas, &adversary, CauseKind::StaleAnswer, "stale-reads");
 }
@@ -129,10 +135,14 @@ fn a_node_that_is_never_told_anything_is_named() {
 }
 
 #[test]
-fn a_node_that_only_computes_wrongly_gets_no_cause() {
+fn a_node_that_only_computes_wrongly_is_told_the_facts() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 1 }));
     let one_node = Options { node_count: 1, concurrency: 1, ..counter() };
-    assert!(causes(&make, &one_node).iter().all(Vec::is_empty));
+    for causes in causes(&make, &one_node) {
+        let [cause] = &causes[..] else { panic!("{causes:?}") };
+        assert_eq!((cause.kind, cause.sure), (CauseKind::Unexplained, false));
+        assert!(cause.sentence.ends_with("from its own memory"), "{cause:?}");
+    }
 }
 
 /// A counter in `lin-kv` that acknowledges an add after three refused swaps.
@@ -192,7 +202,8 @@ fn giving_up_after_three_swaps_marks_the_acknowledgement() {
 #[test]
 fn a_register_read_from_an_old_state_is_explained() {
     let options = Options { workload: Workload::LinKv, ..counter() };
-    let found = causes(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
+    let mut found = causes(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
+    found.retain(|cause| cause.kind != CauseKind::Unexplained);
     assert!(found.len() >= 3, "{found:?}");
     for cause in &found {
         assert_eq!((cause.kind, cause.lesson), (CauseKind::StaleAnswer, "stale-reads"));
@@ -223,4 +234,110 @@ fn anomalies_of_transactions_are_explained() {
         assert!(cause.sentence.contains("Stale read: seq-kv "), "{cause:?}");
     }
     assert!(old.iter().all(|causes| !causes.is_empty()), "{old:?}");
+}
+
+/// Given a request and the values that its reads have returned so far, the next request to `lin-kv`, or the reply.
+type Script = fn(&str, &Request, &[Value]) -> ControlFlow<Reply, KvRequest>;
+
+/// A node that serves each request by a script. A write and a missing key both return null.
+struct Scripted {
+    script: Script,
+    waiting: BTreeMap<QuestionId, (ReplyTo, Request, Vec<Value>)>,
+}
+
+fn scripted(script: Script) -> MakeNode {
+    Arc::new(move || Box::new(Scripted { script, waiting: BTreeMap::new() }))
+}
+
+impl Node for Scripted {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        let (client, request, values) = match event {
+            Event::Request { from, request } => (from, request, Vec::new()),
+            Event::Answer { question, result } => {
+                let (client, request, mut values) = self.waiting.remove(&question).unwrap();
+                values.push(if let Ok(Answer::Value(value)) = result { value } else { Value::Null });
+                (client, request, values)
+            }
+            _ => return,
+        };
+        match (self.script)(cx.me().as_str(), &request, &values) {
+            Break(reply) => cx.reply(client, reply),
+            Continue(next) => {
+                let question = cx.ask(Service::LinKv, next, Duration::from_secs(1));
+                self.waiting.insert(question, (client, request, values));
+            }
+        }
+    }
+}
+
+#[test]
+fn the_keys_that_a_read_left_out_are_named() {
+    let own_key_only = scripted(|me, request, values| match (request, values) {
+        (_, []) => Continue(KvRequest::Read { key: me.into() }),
+        (Request::Add(delta), [count]) => {
+            let value = Value::Int(count.as_int().unwrap_or(0) + i128::from(*delta));
+            Continue(KvRequest::Write { key: me.into(), value })
+        }
+        (Request::Add(_), _) => Break(Reply::AddOk),
+        (_, [count, ..]) => Break(Reply::Counter(count.as_int().unwrap_or(0))),
+    });
+    let found = all_are(&own_key_only, &counter(), CauseKind::NeverTold, "key-per-node");
+    assert!(found.iter().all(|cause| cause.sentence.starts_with("Key not read: ")), "{found:?}");
+}
+
+#[test]
+fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
+    let write_through = scripted(|_, request, values| {
+        let Request::Transact(steps) = request else { unreachable!("the workload has only transactions") };
+        let with_result = |(step, value): (&MicroOperation, &Value)| match step.kind {
+            MicroKind::Read => MicroOperation { value: value.clone(), ..step.clone() },
+            _ => step.clone(),
+        };
+        match steps.get(values.len()).cloned() {
+            Some(MicroOperation { kind: MicroKind::Read, key, .. }) => Continue(KvRequest::Read { key }),
+            Some(MicroOperation { key, value, .. }) => Continue(KvRequest::Write { key, value }),
+            None => Break(Reply::Transacted(steps.iter().zip(values).map(with_result).collect())),
+        }
+    });
+    let options = Options { latency: 5, time_limit: 3, ..Challenge::ReadCommitted.runs(0).swap_remove(0) };
+    let found = all_are(&write_through, &options, CauseKind::DirtyRead, "transactions");
+    assert!(found[0].sentence.contains("visible in lin-kv, although"), "{found:?}");
+}
+
+#[test]
+fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
+    let script: Script = |_, request, values| match (request, values) {
+        (Request::Log(LogRequest::CommitOffsets(offsets)), []) => {
+            let value = Value::map(offsets.iter().map(|(log, offset)| (&**log, Value::from(*offset))));
+            Continue(KvRequest::Write { key: "commits".into(), value })
+        }
+        (_, []) => Continue(KvRequest::Read { key: "commits".into() }),
+        (Request::Log(LogRequest::ListCommittedOffsets(logs)), [offsets]) => {
+            let entry = |log: &Arc<str>| Some((log.clone(), offsets.get(log)?.as_int()?.try_into().ok()?));
+            Break(Reply::Log(LogReply::CommittedOffsets(logs.iter().filter_map(entry).collect())))
+        }
+        _ => Break(Reply::Log(LogReply::OffsetsCommitted)),
+    };
+    let (logs, commits) = (built_in(NodeKind::OwnedKafka, |_| {}), scripted(script));
+    let make: MakeNode = Arc::new(move || Box::new(SeparateCommits { logs: logs(), commits: commits() }));
+    let options = Options { time_limit: 3, rate: 200.0, ..Challenge::SingleNodeLog.runs(0).swap_remove(0) };
+    let found = all_are(&make, &options, CauseKind::LostUpdate, "logs");
+    assert!(found[0].sentence.starts_with("Commit overwritten: key commits "), "{found:?}");
+}
+
+/// Lets one node keep the logs in its memory, and another the committed offsets in a service.
+struct SeparateCommits {
+    logs: Box<dyn Node>,
+    commits: Box<dyn Node>,
+}
+
+impl Node for SeparateCommits {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        use LogRequest::{CommitOffsets, ListCommittedOffsets};
+        match &event {
+            Event::Request { request: Request::Log(CommitOffsets(_) | ListCommittedOffsets(_)), .. }
+            | Event::Answer { .. } => self.commits.step(cx, event),
+            _ => self.logs.step(cx, event),
+        }
+    }
 }
