@@ -22,8 +22,10 @@ const ESCAPES: [(&str, &str); 4] = [
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     check_go(root)?;
     check_rust(root)?;
-    run(rust_tests::runner(root)?
-        .args(["a_task_is_solved_in_every_language", "a_rust_project_is_never_judged"]))
+
+    let mut tests = rust_tests::runner(root)?;
+    tests.env("QUIPU_PROJECTS", "lost-update").env("QUIPU_PROJECT_SEEDS", "2");
+    run(tests.arg("projects::exercises::"))
 }
 
 fn check_go(root: &Path) -> Result<(), String> {

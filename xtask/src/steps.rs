@@ -233,7 +233,7 @@ fn laws(root: &Path) -> Result<(), String> {
 }
 
 fn projects(root: &Path) -> Result<(), String> {
-    run(rust_tests::runner_without_timeout(root)?.arg("every_starter_fails_and_every_solution_passes"))
+    run(rust_tests::runner_without_timeout(root)?.arg("projects::exercises::"))
 }
 
 /// Runs the searches for failures of the built-in nodes, and of sites, for longer.

@@ -1,4 +1,6 @@
 //! The starters and solutions of all exercises, through `quipu new` and `quipu check`.
+//!
+//! The step `runtimes` takes one task with few seeds, and the step `projects` takes everything.
 
 use std::{env, fs};
 
@@ -131,15 +133,6 @@ fn take_all(language: Language) {
 
 #[test]
 #[ignore = "run by the step runtimes"]
-fn a_task_is_solved_in_every_language() {
-    let exercise = Exercise::find("lost-update").unwrap();
-    for language in Language::ALL {
-        take(exercise, language, 2).unwrap_or_else(|error| panic!("{language}: {error}"));
-    }
-}
-
-#[test]
-#[ignore = "run by the step runtimes"]
 fn a_rust_project_is_never_judged_by_the_binary_of_another() {
     let folder = Folder::new();
     quipu(&folder, "new lost-update --lang rust wrong");
@@ -152,25 +145,25 @@ fn a_rust_project_is_never_judged_by_the_binary_of_another() {
 }
 
 #[test]
-#[ignore = "run by the step projects"]
+#[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_go() {
     take_all(Language::Go);
 }
 
 #[test]
-#[ignore = "run by the step projects"]
+#[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_rust() {
     take_all(Language::Rust);
 }
 
 #[test]
-#[ignore = "run by the step projects"]
+#[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_python() {
     take_all(Language::Python);
 }
 
 #[test]
-#[ignore = "run by the step projects"]
+#[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_js() {
     take_all(Language::JavaScript);
 }
