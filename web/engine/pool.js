@@ -10,10 +10,20 @@ async function unpacked(base64) {
   return new Response(packed.body.pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
 }
 
+/** Returns the files of Pyodide by name, if `quipu learn --offline-python` has put them into the page. */
+async function embeddedPyodide() {
+  const file = async ({ dataset, textContent }) => {
+    const type = dataset.pyodide.endsWith(".wasm") ? "application/wasm" : "text/javascript";
+    return [dataset.pyodide, await (await fetch(`data:${type};base64,${textContent}`)).blob()];
+  };
+  return new Map(await Promise.all([...document.querySelectorAll("script[data-pyodide]")].map(file)));
+}
+
 export class Pool {
   size = Math.min(8, navigator.hardwareConcurrency || 2);
   #script;
   #module;
+  #pyodide;
   #idle = [];
   #busy = new Map();
   #queue = [];
@@ -21,7 +31,7 @@ export class Pool {
   static async create() {
     const pool = new Pool();
     pool.#script = URL.createObjectURL(new Blob([text("worker")], { type: "text/javascript" }));
-    pool.#module = await unpacked(text("module"));
+    [pool.#module, pool.#pyodide] = await Promise.all([unpacked(text("module")), embeddedPyodide()]);
     return pool;
   }
 
@@ -62,7 +72,7 @@ export class Pool {
 
   #start() {
     const worker = new Worker(this.#script);
-    worker.postMessage({ module: this.#module, pageAddress: document.baseURI });
+    worker.postMessage({ module: this.#module, pageAddress: document.baseURI, pyodideFiles: this.#pyodide });
     return worker;
   }
 }

@@ -9,25 +9,33 @@ import sandbox from "./sandbox.py";
 const VERSION = "0.28.3";
 const PUBLIC = `https://cdn.jsdelivr.net/pyodide/v${VERSION}/full/`;
 
-/** Loads Pyodide from the folder `pyodide` beside the page, or else from its public address. */
+/** Loads Pyodide from the page itself, from the folder `pyodide` beside it, or else from its public address. */
 async function loadFromPage(settings) {
-  const beside = new URL("pyodide/", self.pageAddress).href;
-  for (const folder of [beside, PUBLIC]) {
+  if (self.pyodideFiles?.size > 0) return loadEmbedded(self.pyodideFiles, settings);
+  for (const folder of [new URL("pyodide/", self.pageAddress).href, PUBLIC]) {
     try {
       importScripts(`${folder}pyodide.js`);
       return await self.loadPyodide({ indexURL: folder, ...settings });
     } catch {
-      if (folder === PUBLIC) throw new SourceError(unavailable(beside), null);
+      if (folder === PUBLIC) throw new SourceError(UNAVAILABLE, null);
     }
   }
 }
 
-/** Says what to do without Pyodide. Browsers load scripts beside a page only from a web server. */
-function unavailable(folder) {
-  const isFile = folder.startsWith("file:");
-  return "Python needs Pyodide, which could not be loaded. Connect to the internet, or serve the page with a folder `pyodide` beside it, " +
-    `which holds the files of the npm package \`pyodide@${VERSION}\` (\`quipu learn --html DIR\`, then a web server).${isFile ? " This page was opened as a file, where such a folder does not work." : ""}`;
+/** Loads Pyodide from blobs by name. It fetches all files but its scripts, so they replace the network meanwhile. */
+async function loadEmbedded(files, settings) {
+  const { fetch } = self;
+  self.fetch = async (address) => new Response(files.get(String(address).split("/").at(-1)));
+  try {
+    importScripts(...["pyodide.asm.js", "pyodide.js"].map((name) => URL.createObjectURL(files.get(name))));
+    return await self.loadPyodide({ indexURL: PUBLIC, ...settings });
+  } finally {
+    self.fetch = fetch;
+  }
 }
+
+const UNAVAILABLE = "Python needs Pyodide, which could not be loaded. Connect to the internet. " +
+  "To use Python without a network from then on, run `quipu learn --offline-python` once, and then `quipu learn --open`.";
 
 /** Sets of text have the same order in every run. */
 const SETTINGS = { env: { PYTHONHASHSEED: "0" } };

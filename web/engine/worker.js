@@ -6,6 +6,7 @@ self.onmessage = async ({ data }) => {
   try {
     if (data.module) {
       self.pageAddress = data.pageAddress;
+      self.pyodideFiles = data.pyodideFiles;
       return load(data.module);
     }
     const result = await calls[data.call](...data.args);

@@ -1,6 +1,7 @@
 //! `quipu learn`: shows lessons on replicated data.
 
 mod course;
+mod offline;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{LiveLine, Paint, say, text_width};
 use crate::test_flags::program_name;
+use offline::Pyodide;
 
 /// Take the course on CRDTs and replication, in the terminal or browser.
 ///
@@ -40,6 +42,10 @@ pub struct LearnCommand {
     /// With `--html`: omit the solutions of the tasks, for homework
     #[arg(long, requires = "html")]
     without_solutions: bool,
+    /// Download Python for the browser course once, with npm. From then on, `--open` needs no network. With `--html`,
+    /// the written page includes it
+    #[arg(long, conflicts_with_all = ["lessons", "all", "pages", "exercise"])]
+    offline_python: bool,
     /// Write the given lessons, or all of them, to this directory as HTML pages with their results; with `--all`, also
     /// print them
     #[arg(long, value_name = "DIR", conflicts_with_all = ["open", "html"])]
@@ -78,6 +84,11 @@ impl LearnCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         if self.open.is_some() || self.html.is_some() {
             return self.course();
+        }
+        if self.offline_python {
+            Pyodide::set_up()?;
+            say(format!("`{} learn --open` now runs Python without a network.", program_name()));
+            return Ok(0);
         }
         if let Some(folder) = &self.exercise {
             return exercises(&self.lessons, folder);
@@ -142,6 +153,12 @@ impl LearnCommand {
         // A link that cannot be opened changes nothing.
         let link = self.open.as_deref().filter(|link| !link.is_empty());
         let place = link.map(|link| course::place(&text, link)).transpose()?;
+        let python = match (self.offline_python, &self.html) {
+            (true, _) => Some(Pyodide::set_up()?),
+            (false, None) => Pyodide::cached(),
+            (false, Some(_)) => None,
+        };
+        let text = python.map(|python| python.embedded_in(&text)).unwrap_or(text);
         let page = course::write(folder, &text)?;
         say(format!("wrote {}", page.display()));
         match place {

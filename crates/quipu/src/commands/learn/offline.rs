@@ -1,0 +1,179 @@
+//! Python for the browser course without a network: a cached copy of Pyodide, which becomes part of the page.
+//!
+//! Browsers do not let a page that is opened as a file load other files into its workers. A web server would give
+//! the page another origin, and with it an empty progress.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{self, Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{env, fs, io, thread};
+
+use serde_json::json;
+
+use crate::exit::Exit;
+use crate::terminal::say;
+
+/// The version of the npm package `pyodide`, as in `web/package-lock.json`.
+const VERSION: &str = "0.28.3";
+
+/// The digest of the package's archive. npm refuses an archive with another one.
+const INTEGRITY: &str =
+    "sha512-rtCsyTU55oNGpLzSVuAd55ZvruJDEX8o6keSdWKN9jPeBVSNlynaKFG7eRqkiIgU7i2M6HEgYtm0atCEQX3u4A==";
+
+/// The files that the page needs, with their sizes in bytes.
+const FILES: [(&str, usize); 5] = [
+    ("pyodide.js", 17_331),
+    ("pyodide.asm.js", 1_073_033),
+    ("pyodide.asm.wasm", 8_645_967),
+    ("pyodide-lock.json", 109_732),
+    ("python_stdlib.zip", 2_416_866),
+];
+
+/// The time that npm gets for the download of 6 MB.
+const NPM_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The files of Pyodide, by name.
+pub(super) struct Pyodide(Vec<(&'static str, Vec<u8>)>);
+
+impl Pyodide {
+    /// Returns the copy in the user's cache, if it is complete.
+    pub(super) fn cached() -> Option<Self> {
+        Self::read(&cache()?)
+    }
+
+    /// Returns the copy in the user's cache. Downloads it first if necessary.
+    pub(super) fn set_up() -> Result<Self, Exit> {
+        let no_home = || Exit::usage("there is no home directory for a cache; set XDG_CACHE_HOME");
+        let cache = cache().ok_or_else(no_home)?;
+        if Self::read(&cache).is_none() {
+            say(format!("downloading Pyodide {VERSION} with npm"));
+            download(&cache)?;
+        }
+        let incomplete = || Exit::crash(format!("the package in {} is incomplete", cache.display()));
+        let pyodide = Self::read(&cache).ok_or_else(incomplete)?;
+        say(format!("Pyodide {VERSION} is in {}", cache.display()));
+        Ok(pyodide)
+    }
+
+    fn read(directory: &Path) -> Option<Self> {
+        let file = |(name, size)| {
+            let bytes = fs::read(directory.join(name)).ok()?;
+            (bytes.len() == size).then_some((name, bytes))
+        };
+        FILES.into_iter().map(file).collect::<Option<_>>().map(Self)
+    }
+
+    /// Returns the page with an element for each file, before its scripts. `web/engine/pool.js` reads them.
+    pub(super) fn embedded_in(&self, page: &str) -> String {
+        let (head, scripts) = page.split_at(page.find("<script").unwrap_or(page.len()));
+        let mut whole = head.to_owned();
+        for (name, bytes) in &self.0 {
+            // Writing to a string cannot fail.
+            let _ = writeln!(
+                whole,
+                r#"<script type="text/plain" data-pyodide="{name}">{}</script>"#,
+                base64(bytes)
+            );
+        }
+        whole + scripts
+    }
+}
+
+/// Returns the directory of this version, in `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
+fn cache() -> Option<PathBuf> {
+    let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let base = configured.or_else(|| Some(env::home_dir()?.join(".cache")))?;
+    Some(base.join("quipu").join("pyodide").join(VERSION))
+}
+
+/// Installs the package in a project beside `cache`, and moves it there.
+fn download(cache: &Path) -> Result<(), Exit> {
+    let unwritable = |error: io::Error| {
+        let cache = cache.display();
+        Exit::usage(format!("cannot write {cache}: {error}; set XDG_CACHE_HOME to another directory"))
+    };
+    let project = cache.with_file_name(format!("download-{}", process::id()));
+    let installed = write_project(&project).map_err(unwritable).and_then(|()| npm_ci(&project));
+    let moved = installed.and_then(|()| {
+        // A damaged copy may be in the way. If it stays, the renaming reports that.
+        let _ = fs::remove_dir_all(cache);
+        fs::rename(project.join("node_modules/pyodide"), cache).map_err(unwritable)
+    });
+    // A leftover only takes space in the cache.
+    let _ = fs::remove_dir_all(&project);
+    moved
+}
+
+/// Writes an npm project whose lock file pins the package, without its dependency for Node.js.
+fn write_project(project: &Path) -> io::Result<()> {
+    let manifest = json!({ "dependencies": { "pyodide": VERSION } });
+    let package = json!({ "version": VERSION, "integrity": INTEGRITY });
+    let lock = json!({ "lockfileVersion": 3, "packages": { "": manifest, "node_modules/pyodide": package } });
+    fs::create_dir_all(project)?;
+    fs::write(project.join("package.json"), manifest.to_string())?;
+    fs::write(project.join("package-lock.json"), lock.to_string())
+}
+
+/// Runs `npm ci`, which uses the user's registry and proxy, and prints its own errors.
+fn npm_ci(project: &Path) -> Result<(), Exit> {
+    let mut command = Command::new(if cfg!(windows) { "npm.cmd" } else { "npm" });
+    command.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
+    let started = command.current_dir(project).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+    let mut npm = started.map_err(|error| {
+        Exit::usage(format!(
+            "cannot run npm, which downloads Pyodide: {error}; install Node.js, which includes it"
+        ))
+    })?;
+
+    let deadline = Instant::now() + NPM_TIMEOUT;
+    let problem = loop {
+        match npm.try_wait().map_err(Exit::crash)? {
+            Some(status) if status.success() => return Ok(()),
+            Some(status) => break status.to_string(),
+            None if Instant::now() < deadline => thread::sleep(Duration::from_millis(50)),
+            None => {
+                npm.kill().and_then(|()| npm.wait()).map_err(Exit::crash)?;
+                break format!("no result within {} seconds", NPM_TIMEOUT.as_secs());
+            }
+        }
+    };
+    Err(Exit::usage(format!(
+        "npm could not download pyodide@{VERSION} ({problem}); connect to the internet, and try again"
+    )))
+}
+
+fn base64(bytes: &[u8]) -> String {
+    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
+    for group in bytes.chunks(3) {
+        let bits =
+            group.iter().fold(0, |bits, &byte| bits << 8 | usize::from(byte)) << (8 * (3 - group.len()));
+        for place in 0..4 {
+            let digit = DIGITS[bits >> (18 - 6 * place) & 63];
+            text.push(if place <= group.len() { char::from(digit) } else { '=' });
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn base64_pads_each_length() {
+        let cases: [(&[u8], &str); 5] =
+            [(b"", ""), (b"q", "cQ=="), (b"qu", "cXU="), (b"qui", "cXVp"), (b"\xfb\xff\xfe\0", "+//+AA==")];
+        for (bytes, text) in cases {
+            assert_eq!(base64(bytes), text);
+        }
+    }
+
+    #[test]
+    fn the_files_come_before_the_scripts_of_the_page() {
+        let page = Pyodide(vec![("a.js", b"qui".to_vec())]).embedded_in("<p><script>run()</script>");
+        let file = r#"<script type="text/plain" data-pyodide="a.js">cXVp</script>"#;
+        assert_eq!(page, format!("<p>{file}\n<script>run()</script>"));
+    }
+}
