@@ -84,13 +84,17 @@ export class Nodes {
     return line ? `line ${line}: ${message}` : message;
   }
 
+  forgetError() {
+    [this.problem, this.#steps] = [null, 0];
+  }
+
   start(node, now, place, count, seed, recovered) {
     const names = Array.from({ length: count }, (_, index) => `n${index}`);
     const me = names[place];
     if (now === 0) freeMemory();
     if (now === 0 && place === 0) {
       this.#clusters += 1;
-      if (this.#forgets) [this.problem, this.#steps] = [null, 0];
+      if (this.#forgets) this.forgetError();
     }
     this.#last.delete(me);
     this.#guard(me, () => {

@@ -116,7 +116,7 @@ fn decide(
         if runs::seed_passes(subject, &options)? {
             continue;
         }
-        if runs::seed_passes(subject, &deadline::patient(&options))? {
+        if runs::is_late(subject, &options) {
             late.get_or_insert(options);
             continue;
         }
@@ -136,7 +136,7 @@ fn decide(
         return Ok(if unmet.is_empty() { Verdict::Solved { techniques } } else { Verdict::Unmet(unmet) });
     };
 
-    let late = Lateness::of(subject, &options, quipu_harness::run::world_seed(options.seed))?;
+    let late = Lateness::of(subject, &options, quipu_harness::run::world_seed(options.seed));
     let late = late.ok_or_else(unrepeatable)?;
     // A node that misses a requirement is not called correct.
     Ok(if unmet.is_empty() {

@@ -64,6 +64,9 @@ extern "C" {
     /// Describes the first error of a node, once there is one.
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = firstError)]
     fn first_error() -> Option<String>;
+    /// Clears that error.
+    #[wasm_bindgen(js_namespace = quipuNodes, js_name = forgetError)]
+    fn forget_error();
 }
 
 /// The longest wait for a service's answer.
@@ -77,7 +80,7 @@ pub(crate) const LABEL: &str = "your node";
 
 /// The learner's node in a test of `workload`. Without one, replies may have any form.
 pub(crate) fn subject(workload: Option<Workload>) -> Subject {
-    Subject::interpreted(LABEL, make(workload), first_error)
+    Subject::interpreted(LABEL, make(workload), first_error, forget_error)
 }
 
 /// The constructor of the learner's node.

@@ -4,7 +4,7 @@ use quipu_harness::check::{Cause, CauseKind, Validity};
 use quipu_harness::history::{Options, Plan};
 use serde::Serialize;
 
-use super::subject::{Broken, Subject};
+use super::subject::Subject;
 
 /// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of the tick
 /// of Maelstrom's tutorial.
@@ -26,15 +26,15 @@ pub struct Lateness {
 
 impl Lateness {
     /// Measures the quiet time that a failed run needs. `None` if more time does not help.
-    pub(super) fn of(subject: &Subject, options: &Options, seed: u64) -> Result<Option<Self>, Broken> {
+    pub(super) fn of(subject: &Subject, options: &Options, seed: u64) -> Option<Self> {
         let (mut fails, mut needed) = (options.quiet_time, patient(options).quiet_time);
-        if !passes(subject, &patient(options), &Plan::Random, seed)? {
-            return Ok(None);
+        if !passes_later(subject, options, &Plan::Random, seed) {
+            return None;
         }
         for _ in 0..BISECTIONS {
             // The geometric mean, rounded up to a tenth of a second.
             let quiet_time = (10.0 * (fails.max(0.1) * needed).sqrt()).ceil() / 10.0;
-            if passes(subject, &Options { quiet_time, ..options.clone() }, &Plan::Random, seed)? {
+            if passes(subject, &Options { quiet_time, ..options.clone() }, &Plan::Random, seed) {
                 needed = quiet_time;
             } else {
                 fails = quiet_time;
@@ -43,7 +43,7 @@ impl Lateness {
 
         let deadline = options.quiet_time;
         let sentence = format!("Correct, but too slow: {}.", facts(needed, deadline));
-        Ok(Some(Self { needed, deadline, sentence }))
+        Some(Self { needed, deadline, sentence })
     }
 
     /// The missed deadline as one of several reasons why a task is not solved.
@@ -77,7 +77,15 @@ pub(super) fn patient(options: &Options) -> Options {
     Options { quiet_time: PATIENCE.max(options.quiet_time), ..options.clone() }
 }
 
-/// True if a run is valid. One that shows too little for a verdict is not.
-pub(super) fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> Result<bool, Broken> {
-    Ok(subject.run(options, plan, seed, false)?.1.verdict == Validity::Valid)
+/// True if a failed run is valid with a longer quiet time.
+///
+/// An error in that time only means no. A counter that adds up its merges overflows there, and its wrong result in the
+/// task's own run explains more than the overflow.
+pub(super) fn passes_later(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
+    passes(subject, &patient(options), plan, seed)
+}
+
+fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
+    let run = subject.run(options, plan, seed, false).inspect_err(|_| subject.forget_error());
+    run.is_ok_and(|(_, checked)| checked.verdict == Validity::Valid)
 }

@@ -12,7 +12,7 @@ use quipu_harness::run::world_seed;
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use super::deadline::{Lateness, passes, patient};
+use super::deadline::{Lateness, passes_later, patient};
 use super::story::{Line, SENTENCES_MAX, lines};
 use super::subject::{Broken, Subject};
 use crate::lab::culprit::mark_culprit;
@@ -86,7 +86,7 @@ pub fn test(
     let seed = world_seed(options.seed);
     let (run, mut checked) = subject.run(options, &Plan::Random, seed, true)?;
     let valid = checked.verdict == Validity::Valid;
-    let late = if valid { None } else { Lateness::of(subject, options, seed)? };
+    let late = if valid { None } else { Lateness::of(subject, options, seed) };
     blame_deadline(&mut checked, late.as_ref());
 
     let told = tell(&run, &checked);
@@ -117,7 +117,7 @@ pub fn many(subject: &Subject, options: &Options, seeds: u64, may_be_slow: bool)
         explored.failed += 1;
         explored.first_failure.get_or_insert(seed);
         if may_be_slow && explored.first_wrong.is_none() {
-            if seed_passes(subject, &patient(&options))? {
+            if is_late(subject, &options) {
                 explored.late += 1;
             } else {
                 explored.first_wrong = Some(seed);
@@ -138,6 +138,11 @@ pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, 
     }
 }
 
+/// True if the failed run of the options' seed only needs more time.
+pub(super) fn is_late(subject: &Subject, options: &Options) -> bool {
+    passes_later(subject, options, &Plan::Random, world_seed(options.seed))
+}
+
 /// Shrinks the run of the options' seed. `None` if it is valid. `watch` can end the search early.
 pub fn shortest(
     subject: &Subject,
@@ -149,7 +154,7 @@ pub fn shortest(
     if checked.verdict == Validity::Valid {
         return Ok(None);
     }
-    let late = Lateness::of(subject, options, seed)?;
+    let late = Lateness::of(subject, options, seed);
     let Some(kind) = checked.kinds.first().copied() else {
         return Ok(Some(failure(subject, options, options.seed, (run, checked), late, None)));
     };
@@ -159,9 +164,7 @@ pub fn shortest(
     let plan = Plan::Script(short.script.clone());
     let patient = patient(options);
     // A node can be both wrong and slow. Its shortest run must show that it is wrong.
-    if late.is_none()
-        && *options != patient
-        && passes(subject, &super::deadline::patient(&short.options), &plan, short.world_seed)?
+    if late.is_none() && *options != patient && passes_later(subject, &short.options, &plan, short.world_seed)
     {
         return shortest(subject, &patient, watch);
     }

@@ -26,6 +26,7 @@ enum Nodes {
     Simulated {
         make: MakeNode,
         error: fn() -> Option<String>,
+        forget: fn(),
     },
     #[cfg(not(target_family = "wasm"))]
     Program(Program),
@@ -67,12 +68,18 @@ impl fmt::Debug for Subject {
 impl Subject {
     /// A node in the simulator.
     pub fn simulated(label: impl Into<String>, make: MakeNode) -> Self {
-        Self::interpreted(label, make, || None)
+        Self::interpreted(label, make, || None, || ())
     }
 
-    /// A node in the simulator whose source can fail. `error` describes the first error of the current run.
-    pub fn interpreted(label: impl Into<String>, make: MakeNode, error: fn() -> Option<String>) -> Self {
-        Self { label: label.into(), nodes: Nodes::Simulated { make, error } }
+    /// A node in the simulator whose source can fail. `error` describes the first error of the current run, and
+    /// `forget` clears it.
+    pub fn interpreted(
+        label: impl Into<String>,
+        make: MakeNode,
+        error: fn() -> Option<String>,
+        forget: fn(),
+    ) -> Self {
+        Self { label: label.into(), nodes: Nodes::Simulated { make, error, forget } }
     }
 
     /// A program in lock step.
@@ -95,6 +102,15 @@ impl Subject {
         match &self.nodes {
             Nodes::Simulated { error, .. } if error().is_some() => ControlFlow::Break(()),
             _ => ControlFlow::Continue(()),
+        }
+    }
+
+    /// Clears the error of the last run, so that further runs are possible.
+    pub(super) fn forget_error(&self) {
+        match &self.nodes {
+            Nodes::Simulated { forget, .. } => forget(),
+            #[cfg(not(target_family = "wasm"))]
+            Nodes::Program(_) => {}
         }
     }
 
@@ -127,7 +143,7 @@ impl Subject {
         act: impl FnOnce(&mut dyn World) -> T,
     ) -> Result<T, Broken> {
         match &self.nodes {
-            Nodes::Simulated { make, error } => {
+            Nodes::Simulated { make, error, .. } => {
                 let Cluster { node_count: nodes, network, seq_kv, seed, trace } = cluster;
                 let seq_kv = seq_kv_model(seq_kv);
                 let config = SimConfig { nodes, network, seq_kv, trace, ..SimConfig::default() };
