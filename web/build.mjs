@@ -41,7 +41,7 @@ export async function bundle(entry, options = {}) {
     target: "es2022",
     charset: "utf8",
     legalComments: "none",
-    loader: { ".svg": "dataurl", ".py": "text", ".go": "text" },
+    loader: { ".svg": "dataurl", ".py": "text" },
     // The glue's own way to find its module, which is not used.
     logOverride: { "empty-import-meta": "silent" },
     ...options,
@@ -71,10 +71,13 @@ async function simulator(minify, isPreview) {
   return { module: part("module"), worker: part("worker") };
 }
 
-/** Returns the tasks and lessons, with the pictures that pages show before the simulator has started. */
+/** Returns the tasks and lessons, with the conditions and pictures that pages show before the simulator has started. */
 async function course(simulator) {
   const tasks = [];
-  for (const task of readTasks()) tasks.push({ ...task, posters: await postersOf(simulator, task, task.cluster) });
+  for (const task of readTasks()) {
+    const conditions = await simulator.call("conditions", task.options);
+    tasks.push({ ...task, conditions, posters: await postersOf(simulator, task, task.cluster) });
+  }
   const [name, scene] = firstScene(tasks);
   return { tasks, lessons: readLessons(), first: await postersOf(simulator, tasks.find((task) => task.name === name), scene) };
 }

@@ -79,11 +79,6 @@ class Engine {
     return this.#pool.run("examine", program, rulesOf(task));
   }
 
-  /** Describes the load, the faults and the deadline of a test. */
-  conditions(options) {
-    return this.#pool.run("conditions", options);
-  }
-
   /** Measures a lesson of `quipu learn`. Returns its title and its sections as HTML. */
   lesson(name, seeds) {
     return this.#pool.run("lesson", name, seeds);
@@ -94,7 +89,7 @@ class Engine {
     this.#pool.stop();
   }
 
-  /** Returns a node, also one in Go or Rust, as a program for `quipu test --bin`. */
+  /** Returns the content of the file for a download. */
   download({ source, language }) {
     return download(source, language);
   }

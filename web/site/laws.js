@@ -1,9 +1,8 @@
 // @ts-check
 // The three laws of merging: the argument for the maximum, step by step, beside the merges that break each law.
 
-import { LAWS, counterexample } from "../engine/laws.js";
+import { LAWS, counterexample } from "./counterexample.js";
 import { h } from "./dom.js";
-import { equation, givenValues } from "./results.js";
 
 /** @type {[string, (a: number, b: number) => number][]} */
 const MERGES = [
@@ -34,6 +33,18 @@ const ARGUMENTS = [
     steps: ["The maximum of a and a is a.", "So a state that arrives again changes nothing."],
   },
 ];
+
+/** The values of a counterexample, such as `a = 1, b = 2`.
+ * @param {import("./counterexample.js").BrokenLaw} broken
+ */
+const givenValues = ({ values }) => Object.entries(values).map(([name, value]) => `${name} = ${value}`).join(", ");
+
+/** Two expressions that should be equal, with their results.
+ * @param {import("./counterexample.js").BrokenLaw} broken
+ */
+function equation({ left, right, results }) {
+  return h("div", { class: "equation" }, [left, right].map((side, index) => h("code", {}, `${side} = ${results[index]}`)));
+}
 
 /** The three laws, each with its argument and its tests, which run now. */
 export function lawsArgued() {

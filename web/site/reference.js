@@ -9,8 +9,9 @@ import { h } from "./dom.js";
  */
 const CALLS = [
   [["event.type", "event[\"type\"]"], "The kind of event: `start`, `timer`, a request such as `add`, or the `type` of a peer's message."],
-  ["cx.reply(event, body)", "Answers a request. Returns nothing. Throws if the request was already answered."],
-  ["cx.send(peer, body)", "Sends a message to another node. Returns immediately; the message may be lost. Throws if there is no such node.", /\.send\(/],
+  [["event.from", "event[\"from\"]"], "The node that sent a message. Only messages from other nodes have it.", /\.send\(/],
+  ["cx.reply(event, body)", "Answers a request, or sends a message back to the node that an event came from. Throws if the request was already answered."],
+  ["cx.send(peer, body)", "Sends a message to another node. Returns immediately; the message may be lost, repeated or overtaken. Throws if there is no such node.", /\.send\(/],
   ["cx.after(ms, name)", "Sets a timer: the node gets a `timer` event with this `name`. Returns nothing.", /\.after\(/],
   ["await cx.sleep(ms)", "Waits while the node handles other events.", /\.sleep\(/],
   ["cx.state", "This node's memory, which the cluster displays. It is lost when the node stops."],

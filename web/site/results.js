@@ -5,6 +5,7 @@ import { h, svg } from "./dom.js";
 import { counted } from "./options.js";
 import { inline } from "./reference.js";
 import { openApart } from "./shield.js";
+import { table } from "./table.js";
 
 /**
  * @typedef {import("./types.d.ts").Report} Report
@@ -22,23 +23,27 @@ const thousands = (/** @type {number} */ count) => count.toLocaleString("en");
  * The verdict of one run: what is wrong and why, then the measurements and what the nodes have printed.
  * @param {Report} report
  */
-export function runResult({ valid, summary, page, console: printed, problem, uncaught, refused, required, replies }) {
+export function runResult({ valid, late, summary, page, console: printed, problem, uncaught, refused, required, replies }) {
   if (problem) return problemResult(problem);
   const lines = summary.map((line) => line.match(/^(.*?)\s{2,}(.*)$/s)?.slice(1) ?? [line, ""]);
   const find = (/** @type {string} */ name) => lines.find(([title]) => title === name)?.[1];
   const [found, cause] = ["workload", "cause"].map(find);
   const isExplained = (uncaught ?? []).length > 0 || (refused ?? []).length > 0;
   return h("div", { class: "result" },
-    verdict(valid, valid ? "Correct in this run" : "Wrong"),
+    late ? verdict("slow", "Correct in this run, but too slow") : verdict(valid ? "good" : "bad", valid ? "Correct in this run" : "Wrong"),
     silence(refused, replies),
     uncaughtErrors(uncaught), refusals(refused, required),
-    !valid && found && h("p", {}, sentence(found)),
-    cause && h("p", {}, h("b", {}, "Cause: "), sentence(cause)),
+    late ? lateness(late) : [!valid && found && h("p", {}, sentence(found)), cause && h("p", {}, h("b", {}, "Cause: "), inline(sentence(cause)))],
     printed.length > 0 && h("details", { class: "printed", open: !isExplained }, h("summary", {}, `Console: ${counted(printed.length, "line")}`),
       h("pre", { tabindex: "0" }, printed.slice(0, 200).map(({ node, at, text }) => `${at.toFixed(0).padStart(6)} ms  ${node}  ${text}\n`))),
     h("details", {}, h("summary", {}, "Measurements"),
       h("dl", { class: "summary" }, lines.filter(([title]) => !["stats", "workload", "cause", "lesson"].includes(title)).map(([title, text]) => [h("dt", {}, title), h("dd", {}, text)]))),
     page && wholeRun(page));
+}
+
+/** @param {import("./types.d.ts").Lateness} late */
+function lateness({ needed, deadline }) {
+  return h("p", { class: "lateness" }, `The nodes needed ${needed} s after the load to show all updates. The deadline is ${deadline} s.`);
 }
 
 /**
@@ -91,34 +96,21 @@ export function refusals(refused = [], required = 0.95) {
  * @param {Problem} problem
  */
 export function problemResult({ line, message, node }) {
-  return h("div", { class: "result" }, verdict(false, line ? `Error in line ${line}` : "The code cannot run"),
-    h("p", {}, sentence(message), node && ` This happened on ${node}.`));
+  return h("div", { class: "result" }, verdict("bad", line ? `Error in line ${line}` : "The code cannot run"),
+    h("p", {}, inline(sentence(message)), node && ` This happened on ${node}.`));
 }
 
 /**
- * The laws that the learner's `merge` breaks, each as an equation with two results.
- * @param {import("./types.d.ts").BrokenLaw[] | null} laws null if there is no `merge`
+ * The measurements of a task's trials, and the laws, goals and requirements that the node misses.
+ * @param {import("./types.d.ts").Assessment} assessment
+ * @param {import("./dom.js").Child} lead the sentence above the reasons
  */
-export function lawResults(laws) {
-  if (!laws) return null;
-  if (laws.length === 0) return h("p", { class: "laws good" }, "Your merge is commutative, associative and idempotent for all values tried.");
-  return h("div", { class: "laws" }, laws.map((broken) => h("div", { class: "law" },
-    h("p", {}, h("b", {}, `Your merge is not ${broken.law}`), `, for example with ${givenValues(broken)}:`), equation(broken))));
+export function findings({ unmet, table: measured }, lead) {
+  return h("div", { class: "findings" },
+    measured && table(measured.columns, measured.rows, "Measurements of each counter"),
+    unmet.length > 0 && h("section", { class: "refused unmet", "aria-label": "Requirements of the task" },
+      h("p", {}, lead), h("ul", {}, unmet.map((reason) => h("li", {}, inline(reason))))));
 }
-
-/** The values of a counterexample, such as `a = 1, b = 2`.
- * @param {import("./types.d.ts").BrokenLaw} broken
- */
-export const givenValues = ({ values }) => Object.entries(values).map(([name, value]) => `${name} = ${shown(value)}`).join(", ");
-
-/** Two expressions that should be equal, with their results.
- * @param {import("./types.d.ts").BrokenLaw} broken
- */
-export function equation({ left, right, results }) {
-  return h("div", { class: "equation" }, [left, right].map((side, index) => h("code", {}, `${side} = ${shown(results[index])}`)));
-}
-
-const shown = (/** @type {any} */ value) => (typeof value === "string" ? value : JSON.stringify(value)?.replace(/"(\w+)":/g, "$1: ") ?? "nothing");
 
 /** Follows many runs: the failure rate with its 95 % interval, which narrows with each run. */
 export class ManyRuns {
@@ -164,23 +156,27 @@ export class ManyRuns {
 
   /** Shows the verdict, and what the first failing run says about the code.
    * @param {import("./types.d.ts").Explored} found
+   * @param {boolean} meetsRequirements A slow node is called correct only if this is true.
    */
-  finish(found) {
+  finish(found, meetsRequirements) {
     if (found.problem) return this.element.replaceChildren(problemResult(found.problem));
     this.progress(found);
     this.words.removeAttribute("aria-busy");
-    const isGood = found.failed === 0;
-    this.element.prepend(verdict(isGood, isGood ? `Correct in all ${thousands(found.done)} runs` : `Wrong in ${percent(found.failed / found.done)} of the runs`));
+    const share = `${percent(found.failed / found.done)} of the runs`;
+    if (found.failed === 0) this.element.prepend(verdict("good", `Correct in all ${thousands(found.done)} runs`));
+    else if (found.failed > found.late) this.element.prepend(verdict("bad", `Wrong in ${share}`));
+    else this.element.prepend(verdict("slow", `${meetsRequirements ? "Correct, but too slow" : "Too slow"} in ${share}`));
+    if (found.first?.late) this.words.before(lateness(found.first.late));
     for (const part of [uncaughtErrors(found.first?.uncaught), refusals(found.first?.refused, found.first?.required)]) if (part) this.words.before(part);
   }
 }
 
 /**
- * @param {boolean} good
+ * @param {"good" | "slow" | "bad"} kind
  * @param {string} words
  */
-function verdict(good, words) {
-  return h("p", { class: `verdict ${good ? "good" : "bad"}`, role: "status" }, words);
+function verdict(kind, words) {
+  return h("p", { class: `verdict ${kind}`, role: "status" }, words);
 }
 
 /** Opens the page of a run, with its whole diagram, in a new tab.

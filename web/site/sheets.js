@@ -4,7 +4,7 @@
 import { address } from "./address.js";
 import { copyText, h } from "./dom.js";
 import { getEngine } from "./engine.js";
-import { EXAMPLES, LANGUAGES, command } from "./options.js";
+import { LANGUAGES, command } from "./options.js";
 
 /**
  * A button that opens a sheet. A click elsewhere, or Escape, closes it.
@@ -64,7 +64,7 @@ export function shareSheet(path, shared, about, figure) {
 const wholeFlags = (text) => text.split(/( (?=-)|\n)/).map((part) => (part.trim() ? h("span", {}, part) : part));
 
 /**
- * A sheet that writes the learner's node, or the solution in any language, as a program for `quipu test`.
+ * A sheet that writes the learner's node, or the solution in any language, as a file for `quipu test` or `quipu check`.
  * @param {import("./types.d.ts").Task} task
  * @param {() => { language: string, source: string }} own
  */
@@ -73,11 +73,10 @@ export function downloadSheet(task, own) {
     const shown = h("div", { class: "download", "aria-live": "polite" });
     const save = async (/** @type {string} */ language, /** @type {string} */ source, /** @type {string} */ what) => {
       const engine = await getEngine();
-      const { file, command: test } = command(task.options, language);
+      const { file, command: test } = command(task, language);
       h("a", { href: URL.createObjectURL(new Blob([engine.download({ language, source })], { type: "text/plain" })), download: file }).click();
-      shown.replaceChildren(h("p", {}, `${what} is in `, h("code", {}, file), ". ",
-        language === "rust" ? ["Put it in the directory ", h("code", {}, EXAMPLES), " in a clone of Quipu, and test it there:"] : "Test it from the same directory:"),
-      h("pre", {}, wholeFlags(test)));
+      shown.replaceChildren(h("p", {}, `${what} is in `, h("code", {}, file), ". Test it from the same directory:"),
+        h("pre", {}, wholeFlags(test)));
     };
     const { language, source } = own();
     const solutions = Object.entries(task.solution).filter(([, text]) => text);

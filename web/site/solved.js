@@ -1,12 +1,11 @@
 // @ts-check
-// The panels that follow a series of correct runs: the task is solved, or the node misses a requirement.
+// The panel of a solved task.
 
 import { h, prose } from "./dom.js";
-import { inline } from "./reference.js";
 import { find, next } from "./tasks.js";
 
 /**
- * The techniques of `engine/techniques.js` that describe a solution other than the reference.
+ * The techniques of `quipu_lessons::grade` that describe a solution other than the reference.
  * @type {Record<string, string>}
  */
 const DESCRIPTIONS = {
@@ -48,14 +47,4 @@ function ownApproach(observed) {
   const descriptions = observed.flatMap((name) => DESCRIPTIONS[name] ?? []);
   const lines = descriptions.length > 0 ? descriptions : ["A node that does the task in its own way."];
   return h("div", { class: "prose" }, lines.map((line) => h("p", {}, line)));
-}
-
-/**
- * Explains why a node with correct results does not solve the task.
- * @param {string[]} reasons
- */
-export function unmetPanel(reasons) {
-  return h("section", { class: "refused unmet", "aria-label": "Requirements of the task" },
-    h("p", {}, h("b", {}, "Not solved yet."), " The results are correct, but the task asks for more."),
-    h("ul", {}, reasons.map((reason) => h("li", {}, inline(reason)))));
 }

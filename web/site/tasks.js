@@ -63,18 +63,5 @@ export function first() {
   return { scene, actors };
 }
 
-/**
- * The starts of a task, each with a title. Most tasks have one.
- * @param {Task} task
- * @param {string} language
- */
-export function starts(task, language) {
-  const source = task.start[language];
-  return (task.variants ?? [{ title: "Start over" }]).map(({ title, replace, python }) => {
-    const change = language === "python" ? python : replace;
-    return { title, source: change ? source.replace(...change) : source };
-  });
-}
-
 /** The tasks whose code a learner can bring to a task. */
 export const broughtTo = (/** @type {string} */ task) => /** @type {Record<string, string[]>} */ (CONTINUES)[task] ?? [];

@@ -33,10 +33,7 @@ const slugOf = (name) => readFileSync(LESSONS, "utf8").match(new RegExp(`\\("${n
  */
 export function readTasks() {
   const place = PARTS.flatMap(({ items }) => items);
-  const all = readdirSync(FOLDER).filter((name) => !extname(name)).map(readTask).sort((a, b) => place.indexOf(a.name) - place.indexOf(b.name));
-  // Some tasks have the same solution. Its programs in Go and Rust are kept once.
-  const solutionOf = (/** @type {string | undefined} */ name) => all.find((task) => task.name === name)?.solution;
-  return all.map((task) => ({ ...task, solution: { ...solutionOf(task.sameSolution), ...task.solution } }));
+  return readdirSync(FOLDER).filter((name) => !extname(name)).map(readTask).sort((a, b) => place.indexOf(a.name) - place.indexOf(b.name));
 }
 
 /**
@@ -73,20 +70,33 @@ function sections(name, text) {
   const found = Object.entries(SECTIONS).map(([heading, field]) => {
     const section = named[heading];
     if (!section) throw new Error(`${name}/text.md lacks the section ${heading}`);
-    return [field, field === "hints" ? section.split(/\n?^- /m).slice(1).map(inline) : html(section)];
+    return [field, field === "hints" ? section.split(/\n?^- /m).slice(1).map(hint) : html(section)];
   });
   return { title: text.match(/^# (.*)/)?.[1], problem: html(problem), ...Object.fromEntries(found) };
 }
 
 /**
- * Turns the few forms of Markdown that tasks use into HTML: paragraphs, lists, and the inline forms.
+ * Returns a hint as HTML for each language of the page: its common text, followed by the item for that language.
+ * @param {string} text
+ */
+function hint(text) {
+  const [common, ...items] = text.split(/^ +- (?=(?:js|python|go|rust): )/m);
+  const withItem = (/** @type {string} */ label) =>
+    [common, ...items.filter((item) => item.startsWith(label)).map((item) => item.slice(label.length))].map((part) => `<p>${inline(part)}</p>`).join("");
+  return { javascript: withItem("js: "), python: withItem("python: ") };
+}
+
+/**
+ * Turns the few forms of Markdown that tasks use into HTML: paragraphs, lists, and the inline forms. Paragraphs that
+ * begin with `(terminal)` are left out.
  * @param {string} text
  */
 function html(text) {
   const block = (/** @type {string} */ lines) => lines.startsWith("- ")
     ? `<ul>${lines.split(/\n?^- /m).slice(1).map((item) => `<li>${inline(item)}</li>`).join("")}</ul>`
     : `<p>${inline(lines)}</p>`;
-  return text.trim().split(/\n\n+/).map(block).join("");
+  const shown = text.trim().split(/\n\n+/).filter((lines) => !lines.startsWith("(terminal) "));
+  return shown.map((lines) => block(lines.replace(/^\(browser\) /, ""))).join("");
 }
 
 /** @param {string} text */

@@ -1,10 +1,5 @@
 // Types of the data that the site passes around.
 
-import type { BrokenLaw } from "../engine/laws.js";
-import type { Assessment } from "../engine/requirements.js";
-
-export type { Assessment, BrokenLaw };
-
 /** The possible content of an element. */
 export type Child = string | number | Node | null | undefined | false | readonly Child[];
 
@@ -49,7 +44,7 @@ export interface Task {
   title: string;
   problem: string;
   task: string;
-  hints: string[];
+  hints: Record<Language, string>[];
   /** The reason why the solution works. Missing, like the solution, if the course is served without solutions. */
   why?: string;
   /** The usual name of the solution, with a description. */
@@ -61,15 +56,17 @@ export interface Task {
   start: Record<string, string>;
   solution: Record<string, string>;
   options: Record<string, any>;
+  /** The load, the faults and the deadline of the test, in words. The build adds them. */
+  conditions?: string;
   cluster: Scene;
   lessons?: string[];
   compare?: string[];
   /** The states and answers at the telling moment of the scene. */
   posters?: Partial<Record<"start" | "solution", Poster>>;
-  variants?: { title: string; replace?: [string, string]; python?: [string, string] }[];
-  /** The values with which the laws of the learner's `merge` are checked. */
-  laws?: "numbers" | "counts";
-  sameSolution?: string;
+  /** The merges whose laws are checked. */
+  merges?: { name: string }[];
+  /** The situations in which the node is measured. */
+  trials?: { name: string }[];
   /** The requirements of the task's text that the test runs do not check. */
   requires?: string[];
   /** The techniques that `built` describes. The praise uses that text if the node shows one of them. */
@@ -101,9 +98,25 @@ export interface Refused {
   served: number;
 }
 
+/** A run that is correct, but converges after the deadline. Both times are seconds after the load. */
+export interface Lateness {
+  needed: number;
+  deadline: number;
+}
+
+/** The result of a task's scripted scenes. */
+export interface Assessment {
+  /** The reasons why the node does not solve the task. Code is in backticks. */
+  unmet: string[];
+  techniques: string[];
+  /** The measurements of the task's trials. */
+  table: { columns: string[]; rows: string[][] } | null;
+}
+
 /** One run with its explanation. */
 export interface Report {
   valid: boolean;
+  late: Lateness | null;
   summary: string[];
   results: any;
   page: string;
@@ -149,6 +162,8 @@ export interface Progress {
 
 /** Many runs. */
 export interface Explored extends Progress {
+  /** Equals `failed` if the node is only too slow. */
+  late: number;
   firstFailure: number | null;
   shortest: Story | null;
   problem: Problem | null;
@@ -161,7 +176,7 @@ export interface Engine {
   explore(program: Program, options: Record<string, any>, seeds: number, onProgress?: (progress: Progress) => void): Promise<Explored>;
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
   lesson(name: string, seeds: number): Promise<{ title: string; html: string; confirmed: boolean }>;
-  laws(program: Program, domain: "numbers" | "counts"): Promise<BrokenLaw[] | null>;
+  examine(program: Program, task: Task): Promise<Assessment>;
   assess(program: Program, task: Task): Promise<Assessment>;
   download(program: { language: string; source: string }): string;
   stop(): void;

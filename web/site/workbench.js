@@ -8,11 +8,11 @@ import { getEngine } from "./engine.js";
 import { LANGUAGES } from "./options.js";
 import { chooseLanguage, isSolved, keepCode, language, ownCode, solve } from "./progress.js";
 import { reference } from "./reference.js";
-import { ManyRuns, lawResults, problemResult, runResult } from "./results.js";
+import { ManyRuns, findings, problemResult, runResult } from "./results.js";
 import { downloadSheet, shareSheet } from "./sheets.js";
-import { solvedPanel, unmetPanel } from "./solved.js";
+import { solvedPanel } from "./solved.js";
 import { shortestPicture, shortestStory } from "./story.js";
-import { broughtTo, find, starts } from "./tasks.js";
+import { broughtTo, find } from "./tasks.js";
 
 /**
  * @typedef {import("./types.d.ts").Task} Task
@@ -33,6 +33,9 @@ export class Workbench {
   /** Is called with the program of each run. */
   onran = (/** @type {{ language: Language, source: string }} */ _program) => {};
 
+  /** Is called after the reader has chosen a language. */
+  onlanguage = () => {};
+
   /**
    * @param {Task} task
    * @param {import("./types.d.ts").Shared} [shared] the content of the link that led here
@@ -45,10 +48,10 @@ export class Workbench {
     this.shownSeed = shared?.seed;
     if (shared?.language) chooseLanguage(shared.language);
     const own = ownCode(task.name, language());
-    const source = shared?.source ?? own ?? starts(task, language())[0].source;
+    const source = shared?.source ?? own ?? task.start[language()];
     if (shared?.source !== undefined && shared.source !== own) {
       this.isOwn = false;
-      this.isForeign = own !== undefined && starts(task, language()).every((start) => start.source !== own);
+      this.isForeign = own !== undefined && own !== task.start[language()];
     }
     this.editor = new Editor({ source, language: language(), onchange: (code) => this.edited(code), onrun: () => this.runOnce() });
     this.results = h("div", { class: "results", "aria-live": "polite" }, this.welcome());
@@ -64,7 +67,8 @@ export class Workbench {
           h("div", { class: "bar" }, this.once, this.many,
             shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
             downloadSheet(task, () => this.program))),
-        this.note, this.editor.element),
+        this.note, this.editor.element,
+        h("p", { class: "hint keys" }, "Ctrl+Enter runs the code. Escape, then Tab leaves the editor.")),
       this.results, this.evidence);
     this.showStarts();
     this.showNote();
@@ -130,14 +134,15 @@ export class Workbench {
       chooseLanguage(name);
       this.isForeign = false;
       buttons.forEach((button, index) => button.setAttribute("aria-pressed", String(names[index] === name)));
-      this.editor.show(ownCode(this.task.name, name) ?? starts(this.task, name)[0].source, name);
+      this.editor.show(ownCode(this.task.name, name) ?? this.task.start[name], name);
       this.showStarts();
       this.results.querySelector(".reference")?.replaceWith(this.reference());
+      this.onlanguage();
     };
     return h("div", { class: "choices", role: "group", "aria-label": "Language" }, buttons);
   }
 
-  /** Buttons that load a start again, or the reader's code of an earlier task. */
+  /** Buttons that load the start again, or the reader's code of an earlier task. */
   showStarts() {
     this.many.textContent = `Run ${SEEDS[language()].toLocaleString("en")}`;
     const button = (/** @type {string} */ title, /** @type {string} */ source) => {
@@ -145,7 +150,7 @@ export class Workbench {
     };
     const earlier = broughtTo(this.task.name).find((name) => isSolved(name) && ownCode(name, language()));
     const brought = earlier && ownCode(earlier, language());
-    this.starts.replaceChildren(...starts(this.task, language()).map(({ title, source }) => button(title, source)));
+    this.starts.replaceChildren(button("Start over", this.task.start[language()]));
     if (brought) this.starts.append(button(`My code from “${find(earlier)?.title}”`, brought));
   }
 
@@ -156,11 +161,10 @@ export class Workbench {
       const result = await engine.test(program, options);
       this.report(program, options.seed, result.problem?.line ?? result.uncaught?.[0]?.line);
       this.results.replaceChildren(runResult(result));
-      if (result.valid) this.results.append(h("p", {}, "One correct run proves little. Now run many."));
       this.reveal();
-      if (result.problem) return;
-      await this.showLaws(engine, program);
-      if (result.valid) return;
+      await this.examine(engine, program, result.problem);
+      if (result.valid && !this.results.querySelector(".unmet")) this.results.append(h("p", {}, "One correct run proves little. Now run many."));
+      if (result.valid || result.problem) return;
       const search = h("p", { class: "hint" }, "Looking for the shortest failing run …");
       this.results.append(search);
       const found = await engine.explore(program, options, 1);
@@ -177,11 +181,14 @@ export class Workbench {
       this.results.replaceChildren(runs.element);
       const found = await engine.explore(program, this.task.options, seeds, (progress) => runs.progress(progress));
       this.report(program, found.firstFailure ?? undefined, found.problem?.line ?? found.first?.uncaught?.[0]?.line);
-      runs.finish(found);
+      const isCorrect = !found.problem && found.done >= seeds && found.failed === found.late;
+      const assessment = isCorrect ? await engine.assess(program, this.task) : null;
+      runs.finish(found, assessment?.unmet.length === 0);
       if (found.firstFailure !== null) this.seed = found.firstFailure;
-      if (!found.problem) await this.showLaws(engine, program);
+      if (assessment) this.showFindings(findings(assessment, [h("b", {}, "Not solved yet."), " The runs found no wrong result, but the task asks for more."]));
+      else await this.examine(engine, program, found.problem);
       this.explain(found);
-      if (found.done >= seeds && found.failed === 0 && !found.problem) this.celebrate(await engine.assess(program, this.task));
+      if (assessment?.unmet.length === 0 && found.failed === 0) this.celebrate(assessment.techniques);
       this.reveal();
     });
   }
@@ -198,15 +205,25 @@ export class Workbench {
     this.onran(program);
   }
 
-  /** Checks the laws of `merge` where the task is about them.
+  /** Shows the broken laws and the measurements of a task that has them. They can explain a failed run, and a problem in a reply.
    * @param {Engine} engine
    * @param {{ language: Language, source: string }} program
+   * @param {import("./types.d.ts").Problem | null} problem
    */
-  async showLaws(engine, program) {
-    if (!this.task.laws) return;
-    const broken = await engine.laws(program, this.task.laws);
-    const laws = lawResults(broken);
-    if (laws) this.results.querySelector(".verdict")?.after(laws);
+  async examine(engine, program, problem) {
+    if (!this.task.merges && !this.task.trials) return;
+    const examined = await engine.examine(program, this.task);
+    // Code that cannot run has the same problem there.
+    if (problem && examined.unmet.some((reason) => reason.includes(problem.message))) return;
+    this.showFindings(findings(examined, h("b", {}, this.task.merges ? "The check of the merges fails." : "The node misses these goals.")));
+  }
+
+  /** Puts findings below the verdict and its explanation.
+   * @param {HTMLElement} element
+   */
+  showFindings(element) {
+    const result = this.results.querySelector(".result");
+    result?.insertBefore(element, result.querySelector(":scope > .chart, :scope > details"));
   }
 
   /** Shows the shortest failing run: its story beside the code, its picture below.
@@ -218,15 +235,13 @@ export class Workbench {
     this.evidence.replaceChildren(shortestPicture(shortest));
   }
 
-  /** Marks the task as solved, unless the node misses one of its requirements.
-   * @param {import("./types.d.ts").Assessment} assessment
+  /** Marks the task as solved.
+   * @param {string[]} techniques
    */
-  celebrate({ unmet, techniques }) {
-    const chart = this.results.querySelector(".chart");
-    if (unmet.length > 0) return chart?.before(unmetPanel(unmet));
+  celebrate(techniques) {
     if (!this.isOwn) return this.results.append(h("p", {}, "The linked code solves this task. It counts as yours once you have edited it."));
     solve(this.task.name);
-    chart?.before(solvedPanel(this.task, techniques));
+    this.results.querySelector(".chart")?.before(solvedPanel(this.task, techniques));
   }
 
   /** Scrolls to the verdict if it is out of view, as on a phone. */

@@ -29,6 +29,9 @@ function changed(name, ...changes) {
   return source;
 }
 
+/** The merge of two counts in the task on the laws, and the choices in the task on locks. */
+const [LARGER, CHOICES] = ["Math.max(a[n] ?? 0, b[n])", 'likes: "crdt", orders: "optimistic", invoices: "lock"'];
+
 /** A counter in one store, whose `add` is `body`. */
 const inStore = (/** @type {string} */ body) => `async function node(event, cx) {
   const store = cx.kv("lin-kv");
@@ -224,14 +227,26 @@ ${inStore(`for (;;) {
   ["implement", "keeps what came last", changed("implement/solution", ["Math.max(merged[n] ?? 0, theirs[n])", "theirs[n]"])],
   ["implement", "adds up both sides", changed("implement/solution", ["Math.max(merged[n] ?? 0, theirs[n])", "(merged[n] ?? 0) + theirs[n]"])],
   ["implement", "counts the entries", changed("implement/solution", ["reduce((a, b) => a + b, 0)", "length"])],
-  ["implement", "merges the entries of one side only", `${changed("one-per-node/solution")}
-function merge(a, b) {
-  return Object.fromEntries(Object.entries(a).map(([name, count]) => [name, Math.max(count, b[name] ?? 0)]));
+  ["implement", "merges the entries of one side only", changed("implement/solution",
+    ["for (const n in theirs) merged[n] = Math.max(merged[n] ?? 0, theirs[n])", "for (const n in mine) merged[n] = Math.max(mine[n], theirs[n] ?? 0)"],
+    ["s.counts = {};", "s.counts = Object.fromEntries(cx.nodes.map((n) => [n, 0]));"])],
+  ["three-laws", "takes the minimum", changed("three-laws/solution", [LARGER, "Math.min(a[n] ?? 0, b[n])"])],
+  ["three-laws", "takes the maximum with a limit", changed("three-laws/solution", [LARGER, `Math.min(20, ${LARGER})`])],
+  ["three-laws", "combines the bits of both", changed("three-laws/solution", [LARGER, "a[n] | b[n]"])],
+  ["three-laws", "always returns 0", changed("three-laws/solution", [LARGER, "0"])],
+  ["one-per-node", "overwrites the counts of the others", changed("one-per-node/solution", ["Math.max(s.counts[n], event.counts[n])", "event.counts[n]"], ["counts: s.counts }", "counts: { [cx.me]: s.counts[cx.me] } }"])],
+  ["stale-reads", "does not wait for its fence", changed("stale-reads/solution", ["await cx.write", "cx.write"])],
+  ["heavy-load", "resends what is not confirmed, and counts it again", `function node(event, cx) {
+  const s = cx.state;
+  if (event.type === "start") {
+    Object.assign(s, { sum: 0, owed: Object.fromEntries(cx.peers.map((peer) => [peer, 0])) });
+    setInterval(() => cx.peers.forEach((peer) => s.owed[peer] && cx.send(peer, { type: "added", delta: s.owed[peer] })), 200);
+  }
+  if (event.type === "added") { s.sum += event.delta; cx.reply(event, { type: "confirmed", delta: event.delta }); }
+  if (event.type === "confirmed") s.owed[event.from] -= event.delta;
+  if (event.type === "add") { s.sum += event.delta; for (const peer of cx.peers) s.owed[peer] += event.delta; cx.reply(event, { type: "add_ok" }); }
+  if (event.type === "read") cx.reply(event, { type: "read_ok", value: s.sum });
 }`],
-  ["three-laws", "takes the minimum", changed("three-laws/solution", ["Math.max(a, b)", "Math.min(a, b)"])],
-  ["three-laws", "takes the maximum with a limit", changed("three-laws/solution", ["Math.max(a, b)", "Math.min(20, Math.max(a, b))"])],
-  ["three-laws", "combines the bits of both", changed("three-laws/solution", ["Math.max(a, b)", "a | b"])],
-  ["three-laws", "always returns 0", changed("three-laws/solution", ["Math.max(a, b)", "0"])],
   ["pn-counter", "keeps the count that is further from zero", changed("pn-counter/start", ["Math.max(s.counts[n], event.counts[n])", "Math.abs(s.counts[n]) > Math.abs(event.counts[n]) ? s.counts[n] : event.counts[n]"])],
   ["pn-counter", "refuses to count down", guarded(`if (!(event.delta < 0)) return true; ${BUSY}`)],
   ["pn-counter", "ignores decrements", changed("pn-counter/solution", ["else s.down[cx.me] -= event.delta;", ""])],
@@ -299,7 +314,8 @@ function node(event, cx) {
   ["cart", "refuses the checkout", guarded(`if (event.type !== "checkout") return true; ${BUSY}`, "cart/solution")],
   ["locks", "looks twice before it takes the lock", changed("locks/start", ['  await store.write("lock", cx.me);', '  if ((await store.read("lock", "free")) !== "free") return lock(store, cx);\n  await store.write("lock", cx.me);'])],
   ["locks", "writes its name into the lock, waits, and looks whether it is still there", changed("locks/start", ['  await store.write("lock", cx.me);', '  const name = `${cx.me} ${cx.random()}`;\n  await store.write("lock", name);\n  await cx.sleep(50);\n  if ((await store.read("lock")) !== name) return lock(store, cx);'])],
-  ["locks", "refuses the add if the lock is taken", changed("locks/solution", ["await lock(store, cx);", 'if (!(await lock(store, cx))) return cx.reply(event, { type: "error", code: 11, text: "locked" });'],
+  ["locks", "refuses the add if the lock is taken", changed("locks/solution", ["await lock(store, cx);", "if (!(await lock(store, cx))) return null;"],
+    ["if (event.counter)", 'if (value === null) cx.reply(event, { type: "error", code: 11, text: "locked" });\n      else if (event.counter)'],
     ['return await store.cas("lock", "free", cx.me, { create: true });', 'return await store.cas("lock", "free", cx.me, { create: true }).then(() => true);'],
     ['if (error.code !== "precondition-failed") throw error;', "return false;"])],
 ];
@@ -325,11 +341,13 @@ function node(event, cx) {
   ["stale-reads", "gossips instead", changed("tick-only/solution")],
   ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
   ["one-per-node", "stops sending after ten seconds", changed("one-per-node/solution", ['case "timer":', 'case "timer":\n      if (cx.now > 10_000) break;'])],
-  ["three-laws", "keeps what came last, in an inner function", changed("three-laws/start", ["function merge(", "function unused("],
-    ["const s = cx.state;", "const s = cx.state, merge = (a, b) => b;"], ["counts: s.counts }", "counts: { [cx.me]: s.counts[cx.me] } }"])],
-  ["three-laws", "ignores the result of a lawful merge", changed("three-laws/solution", ["merge(s.counts[n], event.counts[n])", "(merge(s.counts[n], event.counts[n]), event.counts[n])"],
-    ["counts: s.counts }", "counts: { [cx.me]: s.counts[cx.me] } }"])],
-  ["three-laws", "has no function merge", changed("one-per-node/solution")],
+  ["three-laws", "repairs only the likes", changed("three-laws/start", ["(a[n] ?? 0) + b[n]", LARGER])],
+  ["three-laws", "lets the received title win a tie", changed("three-laws/solution", ["b.text > a.text ? b : a", "b"])],
+  ["three-laws", "keeps the older title", changed("three-laws/solution", ["b.time > a.time", "b.time < a.time"])],
+  ["three-laws", "orders the statuses by the alphabet", changed("three-laws/solution", ["order.indexOf(b) > order.indexOf(a)", "b > a"])],
+  ...["lock", "optimistic", "crdt"].map((approach) => /** @type {[string, string, string]} */ (
+    ["locks", `chooses "${approach}" for all counters`, changed("locks/solution", [CHOICES, CHOICES.replace(/"\w+"/g, `"${approach}"`)])])),
+  ["three-laws", "has no merges to check", changed("one-per-node/solution")],
   ["pn-counter", "numbers its states, and keeps the newest of each node", `function node(event, cx) {
   const s = cx.state;
   if (event.type === "start") { s.counts = { [cx.me]: [0, 0] }; cx.after(200, "tell"); }
@@ -432,12 +450,11 @@ async function node(event, cx) {
 }`],
   ["stale-reads", "reads ten times, and takes the largest sum", changed("stale-reads/start",
     ['value: await cx.read("sum", 0) }', 'value: Math.max(...await Promise.all(Array.from({ length: 10 }, () => cx.read("sum", 0)))) }'])],
-  ["locks", "takes a ticket, and waits for its turn", inStore(`let ticket;
-    do ticket = await store.read("next", 0); while (await store.cas("next", ticket, ticket + 1, { create: true }).then(() => false, () => true));
-    while ((await store.read("serving", 0)) !== ticket) await new Promise((resolve) => setTimeout(resolve, 2));
-    await store.write("sum", (await store.read("sum", 0)) + event.delta);
-    await store.write("serving", ticket + 1);
-    cx.reply(event, { type: "add_ok" });`)],
+  ["locks", "takes a ticket, and waits for its turn", changed("locks/solution", ["await lock(store, cx);", `let ticket;
+  do ticket = await store.read("next", 0); while (await store.cas("next", ticket, ticket + 1, { create: true }).then(() => false, () => true));
+  while ((await store.read("serving", 0)) !== ticket) await new Promise((resolve) => setTimeout(resolve, 2));`],
+  ['store.write("lock", "free")', 'store.write("serving", ticket + 1)'])],
+  ["three-laws", "lets the smaller text win a tie", changed("three-laws/solution", ["b.text > a.text", "b.text < a.text"])],
   ["implement", "keeps a vector in an instance of a class", `class Vector { constructor(counts) { this.counts = counts } }
 const merge = (a, b) => new Vector(a.counts.map((count, i) => Math.max(count, b.counts[i])))
 function node(event, { state, me, nodes, peers, send, reply }) {

@@ -1,7 +1,7 @@
-// The downloads in Go build, and pass their tests as real processes.
+// The commands of the page check a download in Go.
 
 import { test } from "node:test";
 
-import { checkSolutions } from "./downloads.mjs";
+import { checkSolution } from "./downloads.mjs";
 
-test("solutions in Go pass `quipu test`", () => checkSolutions("go"));
+test("a downloaded solution in Go passes `quipu check`", () => checkSolution("go"));

@@ -74,3 +74,46 @@ test("a task's starter fails, and its solution solves it", () => visit("task/los
   assert.match(await run(page, "Run 1,000"), /^Correct in all 1,000 runs/);
   await page.locator(".solved-panel").waitFor();
 }));
+
+const task = (/** @type {string} */ name) => tasks.find((one) => one.name === name) ?? assert.fail(name);
+
+test("a task states its deadline, and a slow node is told just that", () => visit("task/maximum", async (page) => {
+  await page.getByText("Deadline: 2 seconds after the load").waitFor();
+  await paste(page, task("one-per-node").solution.javascript.replaceAll("200", "20_000"));
+  assert.equal(await run(page, "Run"), "Correct in this run, but too slow");
+  assert.match(await page.locator(".lateness").innerText(), /needed [\d.]+ s .* deadline is 2 s/);
+}));
+
+test("the broken laws are shown, also after an error in a reply", () => visit("task/laws", async (page) => {
+  assert.equal(await run(page, "Run"), "Wrong");
+  assert.match(await page.locator(".unmet").innerText(), /not idempotent[^]*not commutative[^]*not associative/);
+  await paste(page, task("three-laws").start.javascript.replace("value: sum(s.counts)", "value: 0.5"));
+  assert.match(await run(page, "Run"), /^Error/);
+  assert.equal(await page.locator(".unmet li").count(), 3);
+  await paste(page, "function node(");
+  assert.match(await run(page, "Run"), /^Error in line 1/);
+  assert.equal(await page.locator(".unmet").count(), 0);
+}));
+
+test("the task on locks shows its measurements while its runs fail", () => visit("task/locks", async (page) => {
+  assert.equal(await run(page, "Run"), "Wrong");
+  assert.deepEqual(await page.locator(".findings tbody th").allTextContents(), ["likes", "orders", "invoices"]);
+}));
+
+test("hints follow the language", () => visit("task/compare-and-swap", async (page) => {
+  const hints = () => page.locator(".hints").textContent();
+  assert.match(await hints() ?? "", /Pass \{ create: true \}/);
+  await page.getByRole("button", { name: "Python", exact: true }).click();
+  assert.match(await hints() ?? "", /Pass create=True/);
+  assert.doesNotMatch(await hints() ?? "", /Pass \{ create|ErrPrecondition/);
+}));
+
+test("the keyboard reaches the editor at once, and leaves it", () => visit("task/lost-update", async (page) => {
+  const isInEditor = () => page.evaluate(() => document.activeElement?.matches(".cm-content"));
+  await page.locator("h1").click();
+  for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
+  assert.equal(await isInEditor(), true);
+  await page.getByText("Escape, then Tab leaves the editor.").waitFor();
+  for (const key of ["Escape", "Tab"]) await page.keyboard.press(key);
+  assert.equal(await isInEditor(), false);
+}));

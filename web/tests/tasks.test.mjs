@@ -16,24 +16,21 @@ for (const task of /** @type {any[]} */ (readTasks())) {
   for (const [language, seeds] of Object.entries(SEEDS)) {
     test(`${task.name} in ${language}: the starter fails in its first run`, async () => {
       if (language === "python") await startPython();
-      for (const variant of task.variants ?? [{}]) {
-        const replace = language === "python" ? variant.python : variant.replace;
-        const starter = { language, source: replace ? task.start[language].replace(...replace) : task.start[language] };
-        const run = await calls.test(starter, options);
-        assert.deepEqual([run.problem, run.valid], [null, false]);
-        if (language === "python") continue;
+      const starter = { language, source: task.start[language] };
+      const run = await calls.test(starter, options);
+      assert.deepEqual([run.problem, run.valid], [null, false]);
+      if (language === "python") return;
 
-        assert.deepEqual(run.refused, []);
-        const shortest = await calls.shrink(starter, options);
-        assert.ok(shortest.story.some((/** @type {any} */ { guilty }) => guilty), "no line of the shortest story is marked");
-        assert.match(shortest.page, /^<!doctype html>/i);
-      }
+      assert.deepEqual(run.refused, []);
+      const shortest = await calls.shrink(starter, options);
+      assert.ok(shortest.story.some((/** @type {any} */ { guilty }) => guilty), "no line of the shortest story is marked");
+      assert.match(shortest.page, /^<!doctype html>/i);
     });
 
     test(`${task.name} in ${language}: the solution passes`, async () => {
       if (language === "python") await startPython();
       const result = await calls.explore({ language, source: task.solution[language] }, options, seeds);
-      assert.deepEqual(result, { done: seeds, failed: 0, firstFailure: null, problem: null });
+      assert.deepEqual(result, { done: seeds, failed: 0, firstFailure: null, late: 0, firstWrong: null, problem: null });
     });
   }
 }

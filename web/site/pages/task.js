@@ -6,7 +6,7 @@ import { h, prose } from "../dom.js";
 import { codeBlock } from "../editor.js";
 import { lawsArgued } from "../laws.js";
 import { measurements } from "../measure.js";
-import { describe } from "../options.js";
+import { newProject } from "../options.js";
 import { isSolved, language } from "../progress.js";
 import { reference } from "../reference.js";
 import { PARTS, actor, find, next, ofPart, program, taskAddress } from "../tasks.js";
@@ -30,11 +30,14 @@ export function taskPage(name, shared) {
   return h("article", { class: "task" },
     h("header", {},
       h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(task.name) && " · solved"),
-      h("h1", {}, task.title)),
+      h("h1", {}, task.title),
+      h("button", { type: "button", class: "skip", onclick: () => bench.editor.view.focus() }, "Skip to the editor")),
     h("div", { class: "problem-and-cluster" },
-      h("div", {}, withTerms(prose(task.problem)), h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${describe(task.options)}`)),
+      h("div", {}, withTerms(prose(task.problem)), h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${task.conditions}`)),
       scene(task, bench)),
     bench.element,
+    h("p", { class: "hint own-editor" }, "To solve this task in Go or Rust, or in your own editor, run ",
+      h("code", {}, newProject(task.slug, "go")), ". The languages are ", h("code", {}, "go"), ", ", h("code", {}, "rust"), ", ", h("code", {}, "python"), " and ", h("code", {}, "js"), "."),
     hints(task, bench),
     task.name === "three-laws" && lawsArgued(),
     task.lessons && lessonLinks(task.lessons),
@@ -67,22 +70,30 @@ function scene(task, bench) {
   return element;
 }
 
-/** Hints open one by one. The solution stands beside the reader's own code.
+/** Hints open one by one, in the reader's language. The solution stands beside the reader's own code.
  * @param {Task} task
  * @param {Workbench} bench
  */
 function hints(task, bench) {
   const solution = h("div", { class: "side-by-side" });
-  const ontoggle = (/** @type {ToggleEvent} */ event) => {
-    if (!(/** @type {HTMLDetailsElement} */ (event.target)).open) return;
+  const whole = h("details", { class: "solution", ontoggle: () => showSolution() }, h("summary", {}, "Solution"), prose(task.why ?? ""), solution);
+  const showSolution = () => {
+    if (!whole.open) return;
     const chosen = language();
     /** @type {[string, string][]} */
     const programs = [["Your code", bench.program.source], ["Solution", task.solution[chosen]]];
     solution.replaceChildren(...programs.map(([title, source]) => h("figure", {}, h("figcaption", {}, title), codeBlock(source, chosen, title))));
   };
+  const [calls, places] = [h("div", {}), task.hints.map(() => h("div", {}))];
+  bench.onlanguage = () => {
+    places.forEach((place, index) => place.replaceChildren(prose(task.hints[index][language()])));
+    calls.replaceChildren(reference(language()));
+    showSolution();
+  };
+  bench.onlanguage();
   return h("section", { class: "hints", "aria-label": "Hints and solution" },
     h("h2", {}, task.why ? "Hints and solution" : "Hints"),
-    task.hints.map((hint, index) => h("details", {}, h("summary", {}, `Hint ${index + 1}`), prose(`<p>${hint}</p>`))),
-    h("details", {}, h("summary", {}, "What a node can do"), reference(language())),
-    task.why && h("details", { class: "solution", ontoggle }, h("summary", {}, "Solution"), prose(task.why), solution));
+    places.map((place, index) => h("details", {}, h("summary", {}, `Hint ${index + 1}`), place)),
+    h("details", {}, h("summary", {}, "What a node can do"), calls),
+    task.why && whole);
 }

@@ -1,7 +1,7 @@
-// The downloads in Rust build, and pass their tests as real processes.
+// The commands of the page check a download in Rust.
 
 import { test } from "node:test";
 
-import { checkSolutions } from "../downloads.mjs";
+import { checkSolution } from "../downloads.mjs";
 
-test("solutions in Rust pass `quipu test`", () => checkSolutions("rust"));
+test("a downloaded solution in Rust passes `quipu check`", () => checkSolution("rust"));

@@ -26,14 +26,12 @@ const task = (/** @type {string} */ name) => {
   return found;
 };
 
-for (const { name, title, variants, solution } of readTasks()) {
+for (const { name, title, solution } of readTasks()) {
   test(`${name}: the start fails, and the solution passes every run`, async () => {
     await open(page, `task/${name}`, title);
-    for (const variant of variants ?? [{ title: "Start over" }]) {
-      await page.getByRole("button", { name: variant.title, exact: true }).click();
-      assert.match(await run(page, "Run"), /^Wrong/);
-      assert.notEqual(await page.locator(".results .story li").count(), 0);
-    }
+    await page.getByRole("button", { name: "Start over", exact: true }).click();
+    assert.match(await run(page, "Run"), /^Wrong|too slow/);
+    assert.notEqual(await page.locator(".results .story li").count(), 0);
     await paste(page, solution.javascript);
     assert.match(await run(page, "Run 1,000"), /^Correct in all 1,000 runs/);
     const words = await page.locator(".results").innerText();
@@ -107,8 +105,16 @@ test("a task about laws is not solved by a merge that breaks one", async () => {
   await open(page, `task/${name}`, title);
   await paste(page, oneSided?.source ?? "");
   assert.match(await run(page, "Run 1,000"), /^Correct/);
-  await page.getByText("The task is solved when your merge obeys all three.").waitFor();
+  await page.locator(".unmet", { hasText: "is not commutative" }).waitFor();
   assert.equal(await page.locator(".solved-panel").count(), 0);
+});
+
+test("a slow node is not called wrong, and does not solve its task", async () => {
+  const { name, title, solution } = task("heavy-load");
+  await open(page, `task/${name}`, title);
+  await paste(page, solution.javascript.replace(/after\(\d+/g, "after(5000"));
+  assert.match(await run(page, "Run 1,000"), /^Correct, but too slow in [\d.]+ % of the runs/);
+  assert.equal(await page.locator(".solved-panel, .unmet").count(), 0);
 });
 
 test("a link can be cut, also in the past, and the timeline can be dragged", async () => {

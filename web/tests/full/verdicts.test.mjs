@@ -10,11 +10,9 @@ import { test } from "node:test";
 
 import { readTasks } from "../../site/tasks.mjs";
 import { attempts } from "../attempts.mjs";
-import { calls } from "../engine.mjs";
+import { SEEDS, solves } from "../judge.mjs";
 
 const FILE = new URL("verdicts.txt", import.meta.url);
-/** Enough seeds to find a failure that occurs in one run of seven. */
-const SEEDS = 20;
 const [SOLVES, FAILS] = ["x", "."];
 
 // The order of the course may change.
@@ -22,29 +20,12 @@ const tasks = readTasks().sort((one, other) => (one.name < other.name ? -1 : 1))
 
 /** All programs: `task` is the one that a program is meant for, and `solves` what it must do there. */
 const programs = [
-  ...tasks.flatMap((task) => {
-    const starts = (task.variants ?? [{ title: "start" }]).map(({ title, replace }) => ({
-      task: task.name, does: title, solves: false, source: replace ? task.start.javascript.replace(...replace) : task.start.javascript,
-    }));
-    return [...starts, { task: task.name, does: "solution", solves: true, source: task.solution.javascript }];
-  }),
+  ...tasks.flatMap(({ name, start, solution }) => [
+    { task: name, does: "start", solves: false, source: start.javascript },
+    { task: name, does: "solution", solves: true, source: solution.javascript },
+  ]),
   ...attempts,
 ];
-
-/**
- * True if a program solves a task. Most failures show in the first runs.
- * @param {string} source
- * @param {any} task
- */
-async function solves(source, task) {
-  const { options } = task;
-  const first = options.seed ?? 0;
-  for (const [from, count] of [[0, 2], [2, SEEDS - 2]]) {
-    const { done, failed, problem } = await calls.explore({ language: "javascript", source }, { ...options, seed: first + from }, count);
-    if (problem || failed > 0 || done < count) return false;
-  }
-  return (await calls.assess({ language: "javascript", source }, task)).unmet.length === 0;
-}
 
 /**
  * Returns the row of a program: a mark for each task.
@@ -74,11 +55,11 @@ if (process.argv[2] === "write") {
     assert.equal(expected.length, head.length + programs.length);
   });
   for (const [place, program] of programs.entries()) {
-    const { task, does, solves } = program;
+    const { task, does, solves: isRight } = program;
     test(`${task}: ${does}`, async () => {
       const found = await row(program);
       assert.equal(found, expected[head.length + place]);
-      assert.equal(found[1 + 2 * tasks.findIndex(({ name }) => name === task)], solves ? SOLVES : FAILS, `it must ${solves ? "" : "not "}solve its task`);
+      assert.equal(found[1 + 2 * tasks.findIndex(({ name }) => name === task)], isRight ? SOLVES : FAILS, `it must ${isRight ? "" : "not "}solve its task`);
     });
   }
 }
