@@ -108,11 +108,24 @@ test("a node that overwrites counts is refused by a duplicate, and by a late mes
   assert.match((await assess("one-per-node", source)).unmet.join("\n"), /^A message that arrives twice[^\n]*$/);
   const { unmet } = await calls.assess({ language: "javascript", source }, { ...task("official"), requires: ["reordering"] });
   assert.match(unmet.join("\n"), /^A late message changes the result/);
+  assert.notDeepEqual((await assess("official", source)).unmet, []);
 });
 
 test("a fence without await is refused", async () => {
   const { unmet } = await assess("stale-reads", mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"'));
   assert.match(unmet.join("\n"), /overtook each other/);
+});
+
+test("an add that is acknowledged before the store has it is refused", async () => {
+  const { unmet } = await assess("compare-and-swap", mutated("compare-and-swap", "await add(", "add("));
+  assert.match(unmet.join("\n"), /wait until the store has accepted it/);
+});
+
+test("a text must survive a long uptime, and refuse edits beyond its end", async () => {
+  const adding = await assess("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest + event.newest"));
+  assert.match(adding.unmet.join("\n"), /grows with every message/);
+  const unchecked = await assess("text", mutated("text", "end > shown.length", "false"));
+  assert.match(unchecked.unmet.join("\n"), /"delete".*beyond the end/);
 });
 
 test("a slow node is told so, and a wrong one is not", async () => {

@@ -13,13 +13,14 @@
 //! | `deadline` | tells a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `updates` | the building blocks of experiments |
-//! | `requirements`, `redelivery` | the experiments for `requires` |
+//! | `requirements`, `redelivery`, `rare` | the experiments for `requires` |
 //! | `merges`, `trials` | the laws of merge functions; measurements with goals |
 //! | `techniques` | the experiments for praise |
 //! | `verdict` | the result, and its text |
 
 mod deadline;
 mod merges;
+mod rare;
 mod redelivery;
 mod requirements;
 mod rules;

@@ -10,6 +10,7 @@ use quipu_harness::history::NemesisKind;
 use quipu_sim::Distribution;
 use serde::Deserialize;
 
+use super::rare;
 use super::redelivery::{Old, changed_read};
 use super::rules::Rules;
 use super::scene::{Action, Link, Player};
@@ -26,6 +27,7 @@ pub(super) enum Requirement {
     LossRecovery,
     Duplicates,
     Reordering,
+    OwnAdds,
     CurrentReads,
     CompareAndSwap,
     Lock,
@@ -35,6 +37,9 @@ pub(super) enum Requirement {
     RandomPeer,
     Forwarding,
     IdleBudget,
+    Uptime,
+    Positions,
+    LargerSetting,
 }
 
 /// The reason why a node misses a requirement, if it does.
@@ -72,9 +77,13 @@ impl Requirement {
             Self::LossRecovery => unrepeated_message(stage),
             Self::Duplicates => changed_read(stage, Old::Duplicate),
             Self::Reordering => changed_read(stage, Old::Delayed),
+            Self::OwnAdds => early_acknowledgement(stage),
             Self::CurrentReads => stale_read(stage),
             Self::Forwarding => unforwarded_update(stage),
             Self::IdleBudget => idle_messages(stage),
+            Self::Uptime => rare::update_after_uptime(stage),
+            Self::Positions => rare::position_beyond_end(stage),
+            Self::LargerSetting => rare::concurrent_settings(stage),
             Self::CompareAndSwap => unless(
                 stored::swaps_sum(stage)?,
                 "The store never refused an outdated sum, although twelve adds arrived at once. Keep the sum in the \
@@ -198,10 +207,33 @@ fn unforwarded_update(stage: &Stage<'_>) -> Reason {
     }))
 }
 
+fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
+    // Competing adds take many round trips, and a read can overtake them.
+    let load = Load { adds: (12, 0.0), reads: (12, 11.0), is_cut: false, due: Due::Own };
+    if let Some(read) = load.missed_add(stage, stage.cluster(5.0))? {
+        return Ok(Some(format!(
+            "{read}. In this run, twelve adds arrived at once. Acknowledge an add only when every later read on this \
+             node will include it: wait until the store has accepted it."
+        )));
+    }
+
+    // The second read comes long after the deadline.
+    let mut cluster = stage.cluster(5.0);
+    cluster.network.latency.distribution = Distribution::Exponential;
+    let pause = 1000.0 * (stage.options.quiet_time + 10.0);
+    let load = Load { adds: (120, 25.0), reads: (2, pause), is_cut: false, due: Due::All };
+    Ok(load.missed_add(stage, cluster)?.map(|read| {
+        format!(
+            "{read}. In this run, requests overtook each other on their way to the store. Wait for the answer to a \
+             write before you send a request that depends on it."
+        )
+    }))
+}
+
 fn stale_read(stage: &Stage<'_>) -> Reason {
     // With links between the nodes, a message can be as fast as the client's next request.
     for is_cut in [false, true] {
-        let load = Load { adds: (6, 101.0), reads: (100, 7.0), is_cut };
+        let load = Load { adds: (6, 101.0), reads: (100, 7.0), is_cut, due: Due::All };
         if let Some(read) = load.missed_add(stage, stage.cluster(1.0))? {
             return Ok(Some(format!("{read}. A read must also include the adds of other nodes.")));
         }
@@ -210,7 +242,7 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
     // If a read does not wait for its fence, it overtakes it half of the time.
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;
-    let load = Load { adds: (60, 200.0), reads: (80, 150.0), is_cut: false };
+    let load = Load { adds: (60, 200.0), reads: (80, 150.0), is_cut: false, due: Due::All };
     Ok(load.missed_add(stage, cluster)?.map(|read| {
         format!(
             "{read}. In this run, requests overtook each other on their way to the store. A write makes a read current \
@@ -225,6 +257,16 @@ struct Load {
     reads: (u16, f64),
     /// True if all links between nodes are cut.
     is_cut: bool,
+    due: Due,
+}
+
+/// The acknowledged adds that a read must include.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Due {
+    /// Those of its own node.
+    Own,
+    /// Those of all nodes.
+    All,
 }
 
 impl Load {
@@ -251,14 +293,16 @@ impl Load {
         let replies = adds.iter().filter_map(|client| recording.reply(*client));
         let acknowledged: Vec<_> = replies
             .filter(|reply| reply.body["type"] == "add_ok")
-            .filter_map(|reply| reply.arrived)
+            .filter_map(|reply| Some((reply.from, reply.arrived?)))
             .collect();
+        let whose = if self.due == Due::Own { "its own" } else { "the" };
         Ok(reads.into_iter().find_map(|client| {
             let (request, value) = (recording.request(client)?, recording.answer(client)["value"].as_f64()?);
-            let due = acknowledged.iter().filter(|at| **at < request.sent).count();
+            let is_due = |node| self.due == Due::All || node == request.to;
+            let due = acknowledged.iter().filter(|(node, at)| is_due(*node) && *at < request.sent).count();
             (value < due as f64).then(|| {
                 format!(
-                    "A read on {} returned {value}, although the acknowledged adds already came to {due}",
+                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {due}",
                     request.to
                 )
             })

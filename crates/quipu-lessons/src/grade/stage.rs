@@ -25,6 +25,9 @@ const ADDS_MAX: u16 = 12;
 /// The default latency in milliseconds. It divides no usual tick, so that arrivals rarely coincide with ticks.
 pub(super) const LATENCY: f64 = 7.0;
 
+/// Maelstrom's code for a request whose condition does not hold, such as a swap from another value.
+pub(super) const PRECONDITION_FAILED: i64 = 22;
+
 /// A node on the cluster of a task.
 pub(super) struct Stage<'a> {
     subject: &'a Subject,

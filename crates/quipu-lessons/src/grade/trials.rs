@@ -13,6 +13,9 @@ use crate::figures::{Table, median};
 /// The milliseconds between the last add and the reads.
 const QUIET: f64 = 8000.0;
 
+/// The time of the first read in milliseconds. It reaches a store before the first add can.
+const FIRST_READ: f64 = 10.0;
+
 /// The key that stands for an effect that cannot be undone.
 const PRINTER: &str = "printer";
 
@@ -46,6 +49,8 @@ struct Measured {
     numbers: BTreeSet<u64>,
     calls: usize,
     prints: usize,
+    /// The result of a read before the first add.
+    initial: Option<u64>,
     /// The result of the last read on each node.
     reads: Vec<Option<u64>>,
 }
@@ -75,18 +80,19 @@ pub(super) fn run(stage: &Stage<'_>, trials: &[Trial]) -> Result<(Vec<String>, O
 impl Trial {
     fn measure(&self, stage: &Stage<'_>) -> Result<Measured, Broken> {
         let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
-        let ((adds, reads), recording) = stage.play(stage.cluster(self.latency), |player| {
+        let ((initial, adds, reads), recording) = stage.play(stage.cluster(self.latency), |player| {
             if self.without_stores {
                 stage.cut_stores(player);
             }
             let add = json!({ "type": "add", "counter": self.name, "delta": 1 });
             let read = json!({ "type": "read", "counter": self.name });
+            let initial = player.request(FIRST_READ, 0, read.clone());
             let adds = self.times.iter().zip(stage.nodes().cycle());
             let adds: Vec<_> = adds.map(|(at, node)| player.request(*at, node, add.clone())).collect();
             let reads: Vec<_> =
                 stage.nodes().map(|node| player.request(read_at, node, read.clone())).collect();
             player.run_until(read_at + 1000.0);
-            (adds, reads)
+            (initial, adds, reads)
         })?;
 
         let answered: Vec<_> =
@@ -103,6 +109,7 @@ impl Trial {
                 .iter()
                 .filter(|call| call.body["type"] == "write" && call.body["key"] == PRINTER)
                 .count(),
+            initial: value(&initial),
             reads: reads.iter().map(value).collect(),
         })
     }
@@ -115,6 +122,9 @@ impl Trial {
         }
 
         let mut missed = Vec::new();
+        if measured.initial != Some(0) {
+            missed.push("a read before the first add did not return 0".to_owned());
+        }
         if let Some((node, read)) =
             measured.reads.iter().enumerate().find(|(_, read)| **read != Some(adds as u64))
         {

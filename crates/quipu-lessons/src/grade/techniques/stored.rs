@@ -5,15 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::Service;
 
 use crate::grade::scene::Recording;
-use crate::grade::stage::{Call, Stage, add, amount, amounts_in, calls, contains, read};
+use crate::grade::stage::{Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains, read};
 use crate::grade::subject::Broken;
 
 /// The time at which the reads of [`contention`] begin, and the time between them.
 const READS_FROM: f64 = 3000.0;
 const READ_EVERY: f64 = 500.0;
-
-/// Maelstrom's code for a swap from a value that the key does not hold.
-const PRECONDITION_FAILED: i64 = 22;
 
 /// Four simultaneous adds on each of up to three nodes. Later, one read on each node, whose clients are returned.
 fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), Broken> {
