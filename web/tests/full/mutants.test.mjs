@@ -1,0 +1,9 @@
+// @ts-check
+// All mutants of all solutions.
+
+import { test } from "node:test";
+
+import { readTasks } from "../../site/tasks.mjs";
+import { checkMutants } from "../correct-mutants.mjs";
+
+for (const task of readTasks()) test(`${task.name}: each mutant is refused, or known to be correct`, () => checkMutants(task));
