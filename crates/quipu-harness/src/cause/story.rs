@@ -57,7 +57,7 @@ fn essential(run: &Run, checked: &Checked) -> BTreeSet<u64> {
                 essential.insert(event.id);
             }
             (node, Endpoint::Client(_)) => {
-                essential.extend(last_answers.remove(&node).into_iter().chain([event.id]))
+                essential.extend(last_answers.remove(&node).into_iter().chain([event.id]));
             }
             _ => {}
         }

@@ -38,7 +38,9 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
         let received = timeline.operations[operation].received;
         changes.entry(op.node).or_default().extend(received.map(|received| (received, operation)));
     }
-    changes.values_mut().for_each(|changes| changes.sort_unstable());
+    for changes in changes.values_mut() {
+        changes.sort_unstable();
+    }
 
     let mut attempts = vec![Attempts::default(); history.len()];
     for exchange in timeline.exchanges.iter().filter(|exchange| !exchange.is_read()) {

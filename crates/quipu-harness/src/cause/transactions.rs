@@ -3,7 +3,7 @@
 use quipu_node::{MicroKind, MicroOperation};
 
 use super::stale::stale_read;
-use super::timeline::Timeline;
+use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::{Action, Outcome};
 use crate::workload::transaction_results;
@@ -47,12 +47,12 @@ pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> 
 fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<Cause> {
     let (reading, writing) = (&timeline.run.history[reader], &timeline.run.history[writer]);
     let (seen, done) = (transaction_results(reading)?, transaction_results(writing)?);
-    let writes = done.iter().filter(|step| step.kind == MicroKind::Write);
-    let (early, last) = writes.clone().find_map(|write| {
+    let steps = done.iter().filter(|step| step.kind == MicroKind::Write);
+    let (early, last) = steps.clone().find_map(|write| {
         let is_read = |step: &MicroOperation| {
             step.kind == MicroKind::Read && (&step.key, &step.value) == (&write.key, &write.value)
         };
-        let last = writes.clone().rfind(|later| later.key == write.key)?;
+        let last = steps.clone().rfind(|later| later.key == write.key)?;
         (last.value != write.value && seen.iter().any(is_read)).then_some((write, last))
     })?;
     let stored = timeline.answers_during(writer).into_iter().find(|it| it.put() == Some(&early.value));
@@ -72,7 +72,7 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
         message: stored.map(|stored| stored.question).or_else(|| messages(reader).last()),
         told_by: messages(writer)
             .chain(messages(reader))
-            .chain(stored.iter().flat_map(|it| it.messages()))
+            .chain(stored.iter().flat_map(Exchange::messages))
             .collect(),
         ..Cause::possible(CauseKind::DirtyRead, "transactions", sentence)
     })

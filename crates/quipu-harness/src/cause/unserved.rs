@@ -76,7 +76,7 @@ fn outages(timeline: &Timeline<'_>) -> Vec<Outage> {
     for (at, event) in timeline.run.trace.iter().enumerate() {
         match (&event.kind, event.from) {
             (TraceKind::Crashed | TraceKind::Paused, Endpoint::Node(node)) => {
-                outages.push((node, at, usize::MAX))
+                outages.push((node, at, usize::MAX));
             }
             (TraceKind::Restarted | TraceKind::Resumed, Endpoint::Node(node)) => {
                 for (_, _, to) in outages.iter_mut().filter(|(other, ..)| *other == node) {
