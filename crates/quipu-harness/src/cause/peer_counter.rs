@@ -20,7 +20,9 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
         let told = Told::of(timeline, *read, value).and_then(|told| told.cause(timeline, acceptable));
         told.or_else(|| match never_heard(timeline, acceptable, *read, value) {
             Some(cause) if cause.sure => Some(cause),
-            guess => totals::find(timeline, *read, value).or(guess),
+            guess => totals::find(timeline, *read, value)
+                .or_else(|| lost_decrements(timeline, acceptable, *read, value))
+                .or(guess),
         })
     };
     wrong.iter().take(READS_MAX).find_map(cause).into_iter().collect()
@@ -48,6 +50,44 @@ fn never_heard(
         format!("{} (sum {})", counted(changes.len(), "add"), sum(changes))
     });
     cause.filter(|_| sum(&missing) != 0).map(|cause| Cause { sure, ..cause })
+}
+
+/// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes.
+fn lost_decrements(
+    timeline: &Timeline<'_>,
+    acceptable: &AcceptableSums,
+    read: usize,
+    value: i128,
+) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let reader = history[read].node;
+    let delta = |operation: &usize| i128::from(history[*operation].delta().unwrap_or(0));
+    let all: Vec<_> = (0..history.len()).filter(|it| history[*it].is_ok() && delta(it) < 0).collect();
+    let foreign: Vec<_> = all.iter().copied().filter(|it| history[*it].node != reader).collect();
+    let sum = |decrements: &[usize]| decrements.iter().map(delta).sum::<i128>();
+    let missing =
+        [foreign, all].into_iter().find(|it| !it.is_empty() && acceptable.contains(value + sum(it)))?;
+
+    let (first, asked) = (timeline.operations[missing[0]], timeline.operations[read]);
+    let (made, (reply, replied)) = (first.received?, asked.reply?);
+    let (message, passage) = timeline.passages.iter().find(|(_, it)| {
+        let is_merged = it.received.first().is_some_and(|at| *at < replied);
+        it.is_between_nodes() && it.to == Endpoint::Node(reader) && it.sent > made && is_merged
+    })?;
+    let sentence = format!(
+        "Decrement lost in a merge: n{reader}'s read lacks {} (sum {}), although messages from {} kept arriving; \
+         its merge leaves decrements out, or takes the maximum of a count that went down",
+        counted(missing.len(), "decrement"),
+        sum(&missing),
+        passage.from
+    );
+    Some(Cause {
+        sure: true,
+        operation: Some(read),
+        message: Some(*message),
+        told_by: vec![first.request, *message, asked.request, reply],
+        ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
+    })
 }
 
 /// The changes that are certainly missing, plus as many of the last ones before a crash as are needed for a match.

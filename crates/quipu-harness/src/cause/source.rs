@@ -34,7 +34,11 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
         let how = if has_asked { "without an answer from a service" } else { "from its own memory" };
         match heard.last() {
             Some((id, last)) => {
-                format!("{how}; its last news was {} from {}", timeline.label(Some(**id)), last.from)
+                format!(
+                    "{how}; the last message that it had received was {} from {}",
+                    timeline.label(Some(**id)),
+                    last.from
+                )
             }
             None => how.to_owned(),
         }

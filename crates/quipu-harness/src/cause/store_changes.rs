@@ -79,12 +79,13 @@ impl<'a> Changes<'a> {
         // Few adds are in progress at a time, and they are among the last that began.
         let recent = &mut adds[begun.saturating_sub(IN_FLIGHT_MAX)..begun];
         let is_open = |add: &Adding<'_>| add.replied.is_none_or(|replied| replied > asked);
-        if let Some(add) = fitting(recent, to - from, is_open) {
+        // An add of 0 that is done explains no second write of the same value.
+        let is_spent = |add: &Adding<'_>| add.delta == 0 && add.done.is_some();
+        if let Some(add) = fitting(recent, to - from, |add| is_open(add) && !is_spent(add)) {
             let same = recent.iter().filter(|add| is_open(add) && add.delta == to - from).count();
             let add = &mut recent[add];
             match add.done {
                 None => add.done = Some(*exchange),
-                Some(_) if add.delta == 0 => {}
                 Some(first) => self.again.push(Again {
                     operation: add.operation,
                     first,
@@ -98,7 +99,7 @@ impl<'a> Changes<'a> {
         if !matches!(exchange.seen.request, KvRequest::Write { .. }) {
             return;
         }
-        let known = recent.iter_mut().filter(|add| is_open(add)).find_map(|add| {
+        let known = recent.iter_mut().filter(|add| is_open(add) && !is_spent(add)).find_map(|add| {
             let base = to - add.delta;
             Some((add, base, base_of(timeline, exchange, base, asked)?))
         });

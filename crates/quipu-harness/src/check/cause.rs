@@ -65,7 +65,7 @@ pub enum CauseKind {
     RefusalIgnored,
     /// A node had two compare-and-swaps of one key in flight.
     OverlappingSwaps,
-    /// Nodes merged whole totals, which drops concurrent adds.
+    /// Nodes merged whole totals, which drops concurrent adds, or lost decrements in a merge.
     TotalsMerged,
     /// A sum was computed with floating-point numbers.
     Rounding,

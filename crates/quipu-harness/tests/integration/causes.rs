@@ -14,8 +14,8 @@ use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 use quipu_node::{
-    Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, QuestionId, Reply,
-    ReplyTo, Request, Service, Value,
+    Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId, PeerMessage,
+    QuestionId, Reply, ReplyTo, Request, Service, Value,
 };
 
 fn counter() -> Options {
@@ -72,6 +72,51 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
     let lossy = built_in(NodeKind::Lossy, |_| {});
     let found = all_are(&lossy, &counter(), CauseKind::LostUpdate, "lost-update");
     assert!(found[0].sentence.contains(" is lost: "), "{found:?}");
+
+    // A write that repeats the stored value looks like an add of 0.
+    let small = Options {
+        node_count: 1,
+        max_delta: 2,
+        latency: 5,
+        rate: 1000.0,
+        max_operations: Some(12),
+        ..counter()
+    };
+    all_are(&scripted(read_add_write), &small, CauseKind::LostUpdate, "lost-update");
+}
+
+/// Gossips its own count, and merges by the maximum.
+#[derive(Default)]
+struct Maximum(BTreeMap<NodeId, i128>);
+
+impl Node for Maximum {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Request { from, request: Request::Add(delta) } => {
+                let count = self.0.entry(cx.me().clone()).or_default();
+                *count += i128::from(delta);
+                let content = Value::List([Value::Int(*count)].into());
+                for peer in cx.peers().cloned().collect::<Vec<_>>() {
+                    cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+                }
+                cx.reply(from, Reply::AddOk);
+            }
+            Event::Request { from, .. } => cx.reply(from, Reply::Counter(self.0.values().sum())),
+            Event::Peer { from, message: PeerMessage::Custom { content } } => {
+                let known = self.0.entry(from).or_default();
+                *known = content.as_list().unwrap()[0].as_int().unwrap().max(*known);
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn a_decrement_that_a_maximum_discards_is_named() {
+    let make: MakeNode = Arc::new(|| Box::new(Maximum::default()));
+    let options = Options { workload: Workload::PnCounter, max_operations: Some(1), ..counter() };
+    let found = all_are(&make, &options, CauseKind::TotalsMerged, "pn-counter");
+    assert!(found[0].sentence.starts_with("Decrement lost in a merge: "), "{found:?}");
 }
 
 #[test]
@@ -270,9 +315,9 @@ impl Node for Scripted {
     }
 }
 
-#[test]
-fn the_keys_that_a_read_left_out_are_named() {
-    let own_key_only = scripted(|me, request, values| match (request, values) {
+/// Keeps a count under the node's own key, and reads only that.
+fn read_add_write(me: &str, request: &Request, values: &[Value]) -> ControlFlow<Reply, KvRequest> {
+    match (request, values) {
         (_, []) => Continue(KvRequest::Read { key: me.into() }),
         (Request::Add(delta), [count]) => {
             let value = Value::Int(count.as_int().unwrap_or(0) + i128::from(*delta));
@@ -280,8 +325,12 @@ fn the_keys_that_a_read_left_out_are_named() {
         }
         (Request::Add(_), _) => Break(Reply::AddOk),
         (_, [count, ..]) => Break(Reply::Counter(count.as_int().unwrap_or(0))),
-    });
-    let found = all_are(&own_key_only, &counter(), CauseKind::NeverTold, "key-per-node");
+    }
+}
+
+#[test]
+fn the_keys_that_a_read_left_out_are_named() {
+    let found = all_are(&scripted(read_add_write), &counter(), CauseKind::NeverTold, "key-per-node");
     assert!(found.iter().all(|cause| cause.sentence.starts_with("Key not read: ")), "{found:?}");
 }
 
