@@ -33,13 +33,13 @@ pub(super) fn build(build: &Build) -> Result<PathBuf, String> {
     if !shared_versions.exists() {
         build.note("building the dependencies, which only the first Rust project does");
     }
-    let built = compile(build, &target)?;
+    let artifact = compile(build, &target)?;
     // Without this copy, the next project resolves its versions itself.
     let _ = fs::copy(&own_versions, &shared_versions);
 
     // Renaming also replaces a binary that is running.
     let (draft, binary) = (project.path(".quipu/solution.new"), project.path(".quipu/solution"));
-    fs::copy(built, &draft).and_then(|_| fs::rename(&draft, &binary)).map_err(failed(&binary))?;
+    fs::copy(artifact, &draft).and_then(|_| fs::rename(&draft, &binary)).map_err(failed(&binary))?;
     Ok(binary)
 }
 

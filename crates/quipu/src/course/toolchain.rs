@@ -90,7 +90,7 @@ pub(super) fn build(project: &Project) -> Built {
 
     let mut line = LiveLine::new();
     let mut activity = format!("building {}", project.source().display());
-    let built = loop {
+    let outcome = loop {
         line.tell(|| format!("{activity}: {} s", began.elapsed().as_secs()));
         match received.recv_timeout(Duration::from_millis(50)) {
             Ok(News::Activity(text)) => activity = text,
@@ -99,7 +99,7 @@ pub(super) fn build(project: &Project) -> Built {
                 complain(text);
                 line = LiveLine::new();
             }
-            Ok(News::Ended(built)) => break *built,
+            Ok(News::Ended(outcome)) => break *outcome,
             Err(RecvTimeoutError::Disconnected) => break Err("the build has crashed".into()),
             Err(_) if interrupt::is_asked() => break Err("interrupted".into()),
             // The thread gets the time to stop its compiler.
@@ -108,7 +108,7 @@ pub(super) fn build(project: &Project) -> Built {
         }
     };
     line.finish();
-    built
+    outcome
 }
 
 fn too_long() -> String {

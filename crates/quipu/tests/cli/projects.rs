@@ -56,7 +56,7 @@ fn a_solved_exercise_is_recorded_and_leads_to_the_next() {
     quipu(&folder, "new 1 --lang python p");
     // An editor on Windows adds a byte order mark and carriage returns.
     let save = |name, text: &str| {
-        fs::write(folder.path(name), format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap()
+        fs::write(folder.path(name), format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
     };
     save("p/quipu.json", &folder.read("p/quipu.json"));
     save("p/node.py", &folder.read("p/node.py").replace(r#""echo": """#, r#""echo": event["echo"]"#));

@@ -24,7 +24,9 @@ fn reason(exercise: Exercise) -> Reason {
     match exercise.id().as_str() {
         "lost-update" => Reads(|reads, sum| agree(reads) && reads[0] < sum),
         "stale-reads" | "official" => Says(&["Cause: Stale read"]),
-        "compare-and-swap" | "shared-integer" => Says(&["is lost", "overwrote"]),
+        "compare-and-swap" | "4" => Says(&["is lost", "overwrote"]),
+        // This task loses no messages, so only overwriting can lose adds.
+        "shared-integer" => Reads(|reads, sum| reads.iter().all(|read| *read < sum)),
         "maximum" => Says(&["Cause: Maximum of totals"]),
         "g-counter" => Says(&["adds up the numbers it receives"]),
         "implement" => Says(&["`counts` is not commutative"]),
@@ -48,7 +50,6 @@ fn reason(exercise: Exercise) -> Reason {
         "1" => Says(&["Missed: each reply repeats the payload"]),
         "2" => Says(&["does not contain the node's name"]),
         "3a" | "3b" | "3c" | "3d" | "3e" => Says(&["Missed: no acknowledged value is lost"]),
-        "4" => Says(&["is lost", "overwrote"]),
         "5a" => Says(&["Missed: committed offsets are kept"]),
         "5b" | "5c" => Says(&["Missed: no message is lost or reordered"]),
         "6a" => Says(&["Missed:", "null"]),
@@ -107,6 +108,7 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
 }
 
 /// Takes all exercises. The parts of a challenge share their starter, so only Rust, the fastest, takes every part.
+#[expect(clippy::print_stdout, reason = "the step takes long, so it shows its progress")]
 fn take_all(language: Language) {
     let seeds = env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
     let chosen: Vec<_> = match env::var("QUIPU_PROJECTS") {
