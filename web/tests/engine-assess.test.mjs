@@ -112,8 +112,8 @@ test("a node that overwrites counts is refused by a duplicate, and by a late mes
 });
 
 test("a fence without await is refused", async () => {
-  const { unmet } = await assess("stale-reads", mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"'));
-  assert.match(unmet.join("\n"), /overtook each other/);
+  const source = mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"');
+  for (const name of ["stale-reads", "official"]) assert.match((await assess(name, source)).unmet.join("\n"), /overtook each other/, name);
 });
 
 test("an add that is acknowledged before the store has it is refused", async () => {

@@ -1,10 +1,11 @@
 //! Scenes for situations that a test run reaches rarely or never. Each returns the reason why a node fails in it.
 
 use quipu_harness::words::printable;
+use quipu_sim::Distribution;
 use serde_json::json;
 
 use super::scene::Action;
-use super::stage::{LATENCY, PRECONDITION_FAILED, Stage, read};
+use super::stage::{LATENCY, PRECONDITION_FAILED, Stage, add, calls, read};
 use super::subject::Broken;
 use super::updates::{shown, shows, update};
 
@@ -86,4 +87,41 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, B
              The largest of concurrent settings must win."
         )
     }))
+}
+
+/// The number of adds in `overtaken_fence`. A read overtakes a fence that is not awaited half of the time.
+const ROUNDS: u16 = 15;
+
+/// Reads on every node long after each add, while requests to the store overtake each other. A test run has only one
+/// such round, at its end.
+pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, Broken> {
+    let mut cluster = stage.cluster(5.0);
+    cluster.network.latency.distribution = Distribution::Uniform;
+    let pause = stage.options.quiet_time + 1.0;
+
+    let (reason, _) = stage.play(cluster, |player| {
+        let (mut at, mut due) = (100.0, 0);
+        for node in stage.nodes().cycle().take(ROUNDS.into()) {
+            let writer = player.request(at, node, add(1));
+            let readers = stage.read_all(player, at + 1000.0 * pause);
+            at += 1000.0 * (pause + 1.0);
+            let recording = player.run_until(at);
+            // A node that does not use the store has no fence.
+            if calls(recording).is_empty() {
+                return None;
+            }
+
+            due += i64::from(recording.answer(writer)["type"] == "add_ok");
+            let values = readers.into_iter().filter_map(|reader| recording.answer(reader)["value"].as_i64());
+            if let Some(value) = values.min().filter(|value| *value < due) {
+                return Some(format!(
+                    "A read returned {value} instead of {due}, {pause} seconds after the last add. In this run, requests \
+                     overtook each other on their way to the store. A write makes a read current only if the node waits \
+                     for the write's answer before it reads."
+                ));
+            }
+        }
+        None
+    })?;
+    Ok(reason)
 }
