@@ -421,13 +421,13 @@ async function node(event, cx) {
   if (event.type === "start") Object.assign(s, { mine: 0, asked: 0, answers: {} });
   if (event.type === "add") { s.mine += event.delta; cx.reply(event, { type: "add_ok" }); }
   if (event.type === "ask") cx.send(event.from, { type: "answer", number: event.number, mine: s.mine });
-  if (event.type === "answer") s.answers[event.number].push(event.mine);
+  if (event.type === "answer") s.answers[event.number][event.from] = event.mine;
   if (event.type === "read") {
     const number = ++s.asked;
-    s.answers[number] = [s.mine];
+    s.answers[number] = { [cx.me]: s.mine };
     for (const peer of cx.peers) cx.send(peer, { type: "ask", number });
-    while (s.answers[number].length < cx.nodes.length) await cx.sleep(5);
-    cx.reply(event, { type: "read_ok", value: s.answers[number].reduce((a, b) => a + b, 0) });
+    while (Object.keys(s.answers[number]).length < cx.nodes.length) await cx.sleep(5);
+    cx.reply(event, { type: "read_ok", value: Object.values(s.answers[number]).reduce((a, b) => a + b, 0) });
   }
 }`],
   ["or-set", "keeps the names of all removed adds", `function node(event, cx) {
