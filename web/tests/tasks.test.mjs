@@ -24,6 +24,7 @@ for (const task of /** @type {any[]} */ (readTasks())) {
       assert.deepEqual(run.refused, []);
       const shortest = await calls.shrink(starter, options);
       assert.ok(shortest.story.some((/** @type {any} */ { guilty }) => guilty), "no line of the shortest story is marked");
+      assert.doesNotMatch(shortest.story.at(-1).text, /from its own memory/, "the cause only restates the wrong reply");
       assert.match(shortest.page, /^<!doctype html>/i);
     });
 

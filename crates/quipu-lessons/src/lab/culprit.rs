@@ -34,17 +34,20 @@ pub fn mark_culprit(failing: &Failing, make: &MakeNode, run: &Run, checked: &mut
         return Vec::new();
     }
     let values = probe::values(failing, make, run);
-    let is_marked = checked.causes.first().is_some_and(|cause| cause.message.is_some());
+    // An unexplained cause marks only the wrong reply.
+    let is_explained = |cause: &Cause| cause.kind != CauseKind::Unexplained;
+    let is_marked =
+        checked.causes.first().is_some_and(|cause| is_explained(cause) && cause.message.is_some());
     let ends_wrong = checked.workload().validity == Validity::Invalid;
     if !is_marked && (ends_wrong || checked.reads.iter().any(|check| check.violations > 0)) {
         let walk = Walk::through(&failing.options, run, &values);
         if let Some(cause) = walk.wrong_step() {
             checked.causes.insert(0, cause);
-        } else if let Some(cause) = checked.causes.first_mut() {
+        } else if let Some(cause) = checked.causes.first_mut().filter(|cause| is_explained(cause)) {
             // The cause is a change that never left its node.
             cause.message = cause.requests.first().map(|(_, request)| *request);
         } else if ends_wrong {
-            checked.causes.extend(walk.missed_change());
+            checked.causes.splice(0..0, walk.missed_change());
         }
     }
     let reading = |(event, value): (&TraceEvent, Option<Reply>)| {
