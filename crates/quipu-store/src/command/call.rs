@@ -83,8 +83,10 @@ impl CommandSpec {
     fn note_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
         // Other sites receive the change that a command has made.
         let note = if self.writes { Keyspace::note_use } else { Keyspace::note_read };
-        if self.key_range == KeyRange::FIRST {
-            return note(keys, args[0]);
+        if self.key_range == KeyRange::FIRST
+            && let Some(key) = args.first()
+        {
+            return note(keys, key);
         }
         for at in self.keys_in(args) {
             note(keys, args[at]);

@@ -54,3 +54,16 @@ fn keys_that_another_site_uses_are_not_taken_first() {
         assert!(kept >= 9, "{policy}, {line}: {kept}");
     }
 }
+
+#[test]
+fn every_command_answers_a_call_with_few_arguments_while_uses_are_noted() {
+    for command in quipu_store::COMMANDS {
+        let mut sites = Sites::of(FORMAT);
+        sites.stores[0].set_policy(Policy::All(EvictionOrder::Idle), 5);
+        for arguments in ["", " k", " k 1"] {
+            let line = command.name.replace('|', " ") + arguments;
+            let reply = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| sites.call(0, &line)));
+            assert!(reply.is_ok(), "`{line}` panics");
+        }
+    }
+}
