@@ -12,6 +12,6 @@ RUN useradd --system quipu && install --directory --owner=quipu /data
 USER quipu
 VOLUME /data
 EXPOSE 6379
-ENV QUIPU_BIND=0.0.0.0 QUIPU_PORT=6379 QUIPU_DATA=/data
+ENV QUIPU_DEFAULT_BIND=0.0.0.0 QUIPU_DEFAULT_PORT=6379 QUIPU_DEFAULT_DATA=/data
 ENTRYPOINT ["quipu"]
 CMD ["serve"]

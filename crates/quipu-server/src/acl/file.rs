@@ -1,4 +1,4 @@
-//! The file of users (`--aclfile`), with a line for each.
+//! The users in a site's configuration: an ACL file or `user` lines. The cluster remembers which it has taken.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -7,16 +7,81 @@ use std::path::Path;
 use quipu_store::Store;
 
 use super::{Catalog, User, Users, user};
+use crate::config::Config;
 
-/// The field of the reserved key with the hash of the file that was read or written last, at any site.
-const FIELD: &[u8] = b"\0aclfile";
+/// The field of the reserved key with the hash of the text that was read or written last, at any site.
+const LATEST: &[u8] = b"\0aclfile";
+
+/// Followed by a site's name: the kind and the hash of the text that it read or wrote last.
+const APPLIED: &[u8] = b"\0aclfile ";
+
+/// Followed by a site's name: the hash of its `requirepass`, when `default` last had that password.
+const PASSWORD: &[u8] = b"\0requirepass ";
+
+/// The users that a site is configured with.
+pub(crate) struct Source {
+    pub(crate) kind: SourceKind,
+    /// The name of the source in messages.
+    pub(crate) name: String,
+    pub(crate) text: String,
+    pub(crate) users: BTreeMap<String, User>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SourceKind {
+    File,
+    /// The `user` lines of the configuration, even if it has none.
+    Lines,
+    /// The site was started without any file, so the operator has said nothing about users.
+    None,
+}
+
+/// The source that a site had when it last started, or saved its users.
+pub(crate) struct Applied {
+    pub(crate) kind: SourceKind,
+    hash: String,
+}
+
+impl Source {
+    pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, String> {
+        if let Some(path) = &config.acl_file {
+            return Self::file(catalog, path);
+        }
+        let is_silent = config.file.is_none() && config.users.is_empty();
+        Ok(Self {
+            kind: if is_silent { SourceKind::None } else { SourceKind::Lines },
+            name: "the `user` lines".to_owned(),
+            text: config.users.clone(),
+            users: parse(catalog, "`user` line", &config.users)?,
+        })
+    }
+
+    pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, String> {
+        let name = path.display().to_string();
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
+        let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
+        Ok(Self { kind: SourceKind::File, name: format!("`{name}`"), text, users })
+    }
+
+    /// A text that has just been written, to be remembered.
+    pub(crate) const fn saved(kind: SourceKind, text: String) -> Self {
+        Self { kind, name: String::new(), text, users: BTreeMap::new() }
+    }
+
+    fn hash(&self) -> String {
+        user::hash(self.text.as_bytes())
+    }
+}
+
+impl Applied {
+    pub(crate) fn is_of(&self, source: &Source) -> bool {
+        self.hash == source.hash()
+    }
+}
 
 /// Reads the lines of a file. Returns all errors as one text.
-pub(crate) fn parse(
-    catalog: &'static Catalog,
-    name: &str,
-    text: &str,
-) -> Result<BTreeMap<String, User>, String> {
+fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
@@ -36,22 +101,15 @@ pub(crate) fn parse(
     if errors.is_empty() { Ok(users) } else { Err(errors.concat()) }
 }
 
-pub(crate) fn read(
-    catalog: &'static Catalog,
-    path: &Path,
-) -> Result<(String, BTreeMap<String, User>), String> {
-    let name = path.display().to_string();
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
-    let users = parse(catalog, &name, &text)?;
-    Ok((text, users))
+/// Returns a line for each user.
+pub(crate) fn text<'a>(users: impl Iterator<Item = (&'a String, &'a User)>) -> String {
+    users.map(|(name, user)| format!("user {name} {}\n", user.to_rules())).collect::<Vec<_>>().concat()
 }
 
 impl Users {
     /// Returns a line for each user.
     pub(crate) fn text(&self) -> String {
-        let lines = self.iter().map(|(name, user)| format!("user {name} {}\n", user.to_rules()));
-        lines.collect::<Vec<_>>().concat()
+        text(self.iter())
     }
 }
 
@@ -64,13 +122,53 @@ pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
     std::fs::rename(new, path)
 }
 
-/// Returns true if the cluster has read or written a file with this text last.
-pub(crate) fn is_known(store: &Store, text: &str) -> bool {
-    store.reserved_field(FIELD).is_some_and(|known| *known == *user::hash(text.as_bytes()).as_bytes())
+/// Returns true if the cluster has users, or has had some from a file.
+pub(crate) fn has_users(store: &Store) -> bool {
+    store.reserved_field(LATEST).is_some() || !store.reserved_fields(super::FIELD).is_empty()
 }
 
-pub(crate) fn note_known(store: &mut Store, text: &str) {
-    store.write_reserved(FIELD, user::hash(text.as_bytes()).as_bytes());
+/// Returns true if the cluster has read or written this text last.
+pub(crate) fn is_latest(store: &Store, source: &Source) -> bool {
+    store.reserved_field(LATEST).is_some_and(|known| *known == *source.hash().as_bytes())
+}
+
+pub(crate) fn note_latest(store: &mut Store, source: &Source) {
+    note(store, LATEST, &source.hash());
+}
+
+pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
+    let noted = noted(store, &[APPLIED, site.as_bytes()].concat())?;
+    let (kind, hash) = noted.split_once(' ')?;
+    let kind = if kind == "lines" { SourceKind::Lines } else { SourceKind::File };
+    Some(Applied { kind, hash: hash.to_owned() })
+}
+
+/// Notes the source of a site. A site that has never had users in its configuration writes nothing.
+pub(crate) fn note_applied(store: &mut Store, site: &str, source: &Source) {
+    let kind = match source.kind {
+        SourceKind::File => "file",
+        SourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => "lines",
+        SourceKind::Lines | SourceKind::None => return,
+    };
+    note(store, &[APPLIED, site.as_bytes()].concat(), &format!("{kind} {}", source.hash()));
+}
+
+pub(crate) fn password_at(store: &Store, site: &str) -> Option<String> {
+    noted(store, &[PASSWORD, site.as_bytes()].concat())
+}
+
+pub(crate) fn note_password(store: &mut Store, site: &str, password: &str) {
+    note(store, &[PASSWORD, site.as_bytes()].concat(), &user::hash(password.as_bytes()));
+}
+
+fn noted(store: &Store, field: &[u8]) -> Option<String> {
+    String::from_utf8(store.reserved_field(field)?.into_owned()).ok()
+}
+
+fn note(store: &mut Store, field: &[u8], value: &str) {
+    if noted(store, field).as_deref() != Some(value) {
+        store.write_reserved(field, value.as_bytes());
+    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! fields when they change. Of the user `default`, a site adds its own password (`--requirepass`).
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
-//! - `file.rs`: the ACL file. `log.rs`: the latest denials.
+//! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials.
 //!
 //! Imports: `cluster`, `config`, `net`, `slots`.
 
@@ -81,16 +81,16 @@ impl Acl {
         self.read != Some(revision(store))
     }
 
-    pub(crate) fn read(&mut self, store: &Store, config: &Config) {
+    /// Takes the users of a store, or the `provisional` ones in their place.
+    pub(crate) fn read(
+        &mut self,
+        store: &Store,
+        config: &Config,
+        provisional: Option<&BTreeMap<String, User>>,
+    ) {
         let catalog = self.catalog();
-        let stored = store.reserved_pairs().filter_map(|(field, rules)| {
-            let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
-            let mut user = User::new(catalog);
-            // A later release can have rules that this one does not know. Such a user may do nothing here.
-            let _ = user.apply_all(&std::str::from_utf8(&rules).ok()?.split(' ').collect::<Vec<_>>());
-            Some((name.to_owned(), user))
-        });
-        self.users = Arc::new(Users::new(catalog, stored.collect(), config));
+        let users = provisional.cloned().unwrap_or_else(|| stored_users(catalog, store));
+        self.users = Arc::new(Users::new(catalog, users, config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
         self.read = Some(revision(store));
     }
@@ -212,6 +212,18 @@ impl Guard for ScriptGuard {
 
 fn revision(store: &Store) -> (ReplicaId, u64) {
     (store.id(), store.watches.changes_of(RESERVED))
+}
+
+/// Returns the users of a store, without the additions of this site to `default`.
+pub(crate) fn stored_users(catalog: &'static Catalog, store: &Store) -> BTreeMap<String, User> {
+    let users = store.reserved_pairs().filter_map(|(field, rules)| {
+        let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
+        let mut user = User::new(catalog);
+        // A later release can have rules that this one does not know. Such a user may do nothing here.
+        let _ = user.apply_all(&std::str::from_utf8(&rules).ok()?.split(' ').collect::<Vec<_>>());
+        Some((name.to_owned(), user))
+    });
+    users.collect()
 }
 
 pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {

@@ -150,6 +150,8 @@ impl Selector {
             "resetkeys" => self.keys = Some(Vec::new()),
             "allchannels" | "&*" => self.channels = None,
             "resetchannels" => self.channels = Some(Vec::new()),
+            // Valkey 9 writes this rule. Users always have all databases.
+            "alldbs" => {}
             "allcommands" | "+@all" => self.reset_commands(CommandSet::ALL),
             "nocommands" | "-@all" => self.reset_commands(CommandSet::NONE),
             _ => match rule.split_at_checked(1) {

@@ -49,7 +49,7 @@ impl User {
     }
 
     /// Returns the user `default` as it is before anybody changes it.
-    pub(super) fn unlimited(catalog: &'static Catalog) -> Self {
+    pub(crate) fn unlimited(catalog: &'static Catalog) -> Self {
         Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new(catalog) }
     }
 
@@ -65,6 +65,40 @@ impl User {
     /// Returns true if a client can log in without a password.
     pub(super) const fn is_open(&self) -> bool {
         self.is_on && self.needs_no_password
+    }
+
+    pub(crate) const fn needs_no_password(&self) -> bool {
+        self.needs_no_password
+    }
+
+    pub(crate) fn has_password(&self, password: &str) -> bool {
+        self.passwords.contains(&hash(password.as_bytes()))
+    }
+
+    /// Returns true if the user has passwords, but not this one.
+    pub(crate) fn ignores(&self, password: &str) -> bool {
+        !self.passwords.is_empty() && !self.has_password(password)
+    }
+
+    /// Returns all that decides whether a login succeeds.
+    pub(crate) fn logins(&self) -> (bool, bool, &[String]) {
+        (self.is_on, self.needs_no_password, &self.passwords)
+    }
+
+    /// Replaces all passwords by one, or by `nopass`.
+    pub(crate) fn set_password(&mut self, password: Option<&str>) {
+        self.passwords = password.map(|password| hash(password.as_bytes())).into_iter().collect();
+        self.needs_no_password = password.is_none();
+    }
+
+    /// Replaces the password with the hash `former`. Returns false if there is none, or nothing changes.
+    pub(crate) fn replace_password(&mut self, former: &str, password: &str) -> bool {
+        let new = hash(password.as_bytes());
+        let is_replaced = new != former && self.remove_password(former).is_ok();
+        if is_replaced {
+            self.add_password(new);
+        }
+        is_replaced
     }
 
     pub(super) fn is_unlimited(&self) -> bool {

@@ -100,8 +100,8 @@ pub struct Config {
     pub more: Vec<(String, String)>,
 }
 
-/// Writes settings with their values into a file.
-pub type WriteSettings = fn(&Path, &[(String, String)]) -> io::Result<()>;
+/// Writes settings with their values into a file. A third argument replaces its `user` lines.
+pub type WriteSettings = fn(&Path, &[(String, String)], Option<&str>) -> io::Result<()>;
 
 /// A file of settings.
 #[derive(Clone, Debug)]
@@ -110,6 +110,8 @@ pub struct SettingsFile {
     pub path: PathBuf,
     /// Changes only these settings in the file. Settings have the names and values of `CONFIG GET`.
     pub write: WriteSettings,
+    /// False if some `user` lines come from an included file or from flags.
+    pub has_all_users: bool,
 }
 
 /// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value.

@@ -283,9 +283,11 @@ pub(crate) fn signal() -> impl Future<Output = ()> {
     use tokio::signal::unix::{SignalKind, signal};
     // Without a handler, a file size limit would end the process. Writes now fail as on a full disk.
     let size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()));
+    // As in Redis, a closed terminal or a log rotation does not end the server.
+    let hangup = signal(SignalKind::hangup());
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     async move {
-        let _handled = size;
+        let _handled = (size, hangup);
         let (Ok(mut interrupt), Ok(mut terminate)) = signals else { return };
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
     }

@@ -1,12 +1,14 @@
 //! The server: its shards, and everything that they and its clients share. Only one thread uses it.
 //!
 //! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
-//! - `users.rs`: users and their permissions. `replicated.rs`: the users and functions of all ranges.
+//! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
+//! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
 //! `shard`, `slots`, `tasks`.
 
+mod configured_users;
 pub(crate) mod handle;
 pub(crate) mod quotas;
 mod replicated;
@@ -14,6 +16,7 @@ pub(crate) mod sentinel;
 pub(crate) mod shards;
 pub(crate) mod users;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -64,6 +67,8 @@ pub(crate) struct Server {
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
     merged: Merged,
+    /// The configured users, for each range that has not taken them yet.
+    pending_users: BTreeMap<u16, configured_users::Pending>,
     sentinel: Sentinel,
 }
 
@@ -104,6 +109,7 @@ impl Server {
             own_connections,
             stop: Rc::default(),
             merged: Vec::new(),
+            pending_users: BTreeMap::new(),
             sentinel: Sentinel::default(),
         }
     }
@@ -142,9 +148,9 @@ impl Server {
                 self.global
                     .logger
                     .notice("all sites in --peer are new, so this one has founded their cluster");
-                self.load_new_users(range).unwrap_or_else(|problem| self.global.logger.warn(problem));
             }
         }
+        self.settle_users();
         if self.ranges.is_none() && !self.global.script.is_paused() {
             sentinel::tick(self);
         }

@@ -1,16 +1,12 @@
 //! The users of a server, which are kept in its stores, and the check of their permissions.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
-
 use quipu_site::Site;
 use quipu_store::CommandSpec;
 
 use quipu_site::TopicKind;
 
 use super::Server;
-use crate::acl::{Acl, Denial, Occasion, User, denial_error, file, store_user};
+use crate::acl::{Acl, Denial, Occasion, User, denial_error, store_user};
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
@@ -93,17 +89,24 @@ impl Server {
     pub(crate) fn store_users(&mut self, range: u16, users: &[(&str, Option<&User>)]) -> Result<(), String> {
         let shard = self.shards.get_mut(range).ok_or("CLUSTERDOWN the range has moved to another server")?;
         shard.refusal(&self.global.config, true, false).map_or(Ok(()), Err)?;
-        if shard.site.store.format() < FORMAT {
-            return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
-        }
+        Self::check_format(&shard.site)?;
         for (name, user) in users {
             store_user(&mut shard.site.store, name, *user);
         }
+        self.note_password(range);
         self.read_users();
         Ok(())
     }
 
+    pub(super) fn check_format(site: &Site) -> Result<(), String> {
+        if site.store.format() < FORMAT {
+            return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
+        }
+        Ok(())
+    }
+
     pub(super) fn refresh_users(&mut self) {
+        self.settle_users();
         if self.acl.is_outdated(&self.shards.first().site.store) {
             self.read_users();
         }
@@ -111,8 +114,11 @@ impl Server {
 
     /// Reads the users, and disconnects clients whose users no longer exist, or have lost their channels.
     pub(crate) fn read_users(&mut self) {
-        let Self { acl, shards, global, .. } = self;
-        acl.read(&shards.first().site.store, &global.config);
+        let Self { acl, shards, global, pending_users, .. } = self;
+        let first = shards.first();
+        let provisional =
+            pending_users.get(&first.range()).and_then(|pending| pending.provisional(&first.site));
+        acl.read(&first.site.store, &global.config, provisional);
         for shard in shards.iter_mut() {
             shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), gauges(&global.config))));
         }
@@ -123,54 +129,6 @@ impl Server {
         });
         for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {
             global.clients.kill(id);
-        }
-    }
-
-    /// Reads the configured users, unless the cluster knows them. A joining site takes its cluster's.
-    pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
-        let (config, catalog) = (&self.global.config, self.acl.catalog());
-        let (text, users) = match &config.acl_file {
-            Some(path) => file::read(catalog, path)?,
-            None if config.users.is_empty() => return Ok(()),
-            None => (config.users.clone(), file::parse(catalog, "`user` line", &config.users)?),
-        };
-        let is_done =
-            |site: &Site| site.is_loading() || site.only_reads() || file::is_known(&site.store, &text);
-        let is_needed = self.shards.get(range).is_some_and(|shard| !is_done(&shard.site));
-        if is_needed { self.replace_users(range, &text, &users) } else { Ok(()) }
-    }
-
-    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
-        let (text, users) = file::read(self.acl.catalog(), path)?;
-        self.replace_users(range, &text, &users)
-    }
-
-    /// Replaces all users with those that were read from `text`.
-    fn replace_users(
-        &mut self,
-        range: u16,
-        text: &str,
-        users: &BTreeMap<String, User>,
-    ) -> Result<(), String> {
-        let before = Arc::clone(self.acl.users());
-        let removed =
-            before.iter().filter(|(name, _)| !users.contains_key(*name)).map(|(name, _)| (&**name, None));
-        let kept = users.iter().map(|(name, user)| (&**name, Some(user)));
-        self.store_users(range, &removed.chain(kept).collect::<Vec<_>>())?;
-        self.note_file(range, text);
-        Ok(())
-    }
-
-    pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
-        let text = self.acl.users().text();
-        file::write(path, &text)?;
-        self.note_file(range, &text);
-        Ok(())
-    }
-
-    fn note_file(&mut self, range: u16, text: &str) {
-        if let Some(shard) = self.shards.get_mut(range).filter(|shard| !shard.site.only_reads()) {
-            file::note_known(&mut shard.site.store, text);
         }
     }
 }

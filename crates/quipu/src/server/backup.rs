@@ -20,8 +20,16 @@ pub struct BackupCommand {
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Data directory of the server
-    #[arg(long, value_name = "DIR", env = "QUIPU_DATA", default_value = "quipu-data")]
+    #[arg(long, value_name = "DIR", env = "QUIPU_DATA", default_value_os_t = default_data())]
     data: PathBuf,
+}
+
+/// Returns the directory that a server uses without a setting: the volume of a container image, or its own.
+fn default_data() -> PathBuf {
+    std::env::var_os("QUIPU_DEFAULT_DATA")
+        .filter(|dir| !dir.is_empty())
+        .unwrap_or_else(|| "quipu-data".into())
+        .into()
 }
 
 const EXAMPLES: &str = "\

@@ -15,6 +15,7 @@ mod clients;
 mod clocks;
 mod commands;
 mod crashes;
+mod credentials;
 mod deploy;
 #[cfg(target_os = "linux")]
 mod disk_errors;

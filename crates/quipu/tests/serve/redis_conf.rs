@@ -96,6 +96,7 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
         ("include redis.conf", "cycle"),
         ("include missing.conf", "line 2: cannot include `missing.conf`"),
         ("dir old", "quipu import old/dump.rdb"),
+        ("data old", "quipu import old/dump.rdb"),
         ("protected-mode no\nbind ::ffff:127.0.0.1", "--requirepass"),
         ("unixsocket redis.conf", "not a socket"),
     ] {
@@ -104,6 +105,38 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
         assert!(refusal.contains(cure) && !refusal.contains("hunter2"), "{line}: {refusal}");
     }
     assert!(refusal(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
+}
+
+#[test]
+fn the_file_overrides_the_defaults_of_an_image_but_the_data_stays_in_its_volume() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let image = [("QUIPU_DEFAULT_PORT", port.to_string()), ("QUIPU_DEFAULT_DATA", "volume".to_owned())];
+    let image = image.map(|(name, value)| (name.to_owned(), value));
+    let mut server = Process::spawn(&dir, "first", &["serve"], &image);
+    server.client(port).expect(&[("SET k v", "+OK")]);
+    server.stop();
+
+    write(&dir, "redis.conf", &format!("port {}\ndir elsewhere\n", port + 1));
+    let mut server = Process::spawn(&dir, "second", &["serve", "redis.conf"], &image);
+    server.client(port + 1).expect(&[("GET k", "\"v\"")]);
+    server.until_reported("the data stays in `volume`");
+    assert!(Client::try_connect(port).is_err());
+
+    let _backup = Process::spawn(&dir, "backup", &["backup", "copy"], &image);
+    wait_for("a backup of the volume", || dir.0.join("copy/site").exists().then_some(()));
+}
+
+#[test]
+fn a_hangup_does_not_end_the_server() {
+    for options in ["", "--cores 2"] {
+        let (dir, port) = (TempDir::new(), free_ports());
+        let mut server = Process::serve(&dir, &format!("--port {port} {options}"));
+        server.until_reported("redis-cli");
+        let hangup = std::process::Command::new("kill").args(["-HUP", &server.id().to_string()]).status();
+        assert!(hangup.unwrap().success());
+        server.client(port).expect(&[("PING", "+PONG")]);
+        server.stop();
+    }
 }
 
 #[cfg(target_os = "linux")]

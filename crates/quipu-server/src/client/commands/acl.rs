@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quipu_store::category;
+use quipu_store::{Store, category};
 
 use super::{OK, Response, Result, catalog, find, integer, is, map, text, wrong_subcommand};
-use crate::acl::{DEFAULT, Denial, User};
+use crate::acl::{DEFAULT, Denial, User, stored_users};
 use crate::client::session::Session;
 use crate::logging::Level;
 use crate::net::resp::hex;
@@ -73,10 +73,21 @@ pub(super) fn setuser(server: &mut Server, session: &mut Session, range: u16, ar
     }
     let mut user = server.acl.users().get(name).cloned().unwrap_or_else(|| User::new(catalog()));
     user.apply_all(rules).map_err(|error| format!("ERR {error}"))?;
+    if *name == DEFAULT {
+        user = without_site_password(&server.shard(range)?.site.store, rules).unwrap_or(user);
+    }
     server.store_users(range, &[(name, Some(&user))])?;
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
     OK
+}
+
+/// Applies rules to the stored `default`, if that leaves it without a password. Each site then keeps its own.
+fn without_site_password(store: &Store, rules: &[&str]) -> Option<User> {
+    let stored = stored_users(catalog(), store).remove(DEFAULT);
+    let mut user = stored.unwrap_or_else(|| User::unlimited(catalog()));
+    user.apply_all(rules).ok()?;
+    user.needs_no_password().then_some(user)
 }
 
 pub(super) fn deluser(server: &mut Server, session: &mut Session, range: u16, names: &[&[u8]]) -> Result {

@@ -53,7 +53,14 @@ fn change(server: &mut Server, args: &[&[u8]], before: &mut Vec<(String, String)
     }
     // A certificate and its key can change only together.
     let of_tls = before.iter().find(|(name, _)| name.starts_with("tls-"));
-    of_tls.map_or(Ok(()), |(name, _)| server.reload_certificates().map_err(|reason| failed(name, reason)))
+    if let Some((name, _)) = of_tls {
+        server.reload_certificates().map_err(|reason| failed(name, reason))?;
+    }
+    // This comes last, because it cannot be undone.
+    if before.iter().any(|(name, _)| name == "requirepass") {
+        server.apply_password().map_err(|reason| failed("requirepass", &reason))?;
+    }
+    Ok(())
 }
 
 /// Applies the settings of the configuration file that are not flags.
@@ -73,11 +80,22 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
     OK
 }
 
-/// Writes the settings that clients have changed into the file given by `--config`.
+/// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also
+/// writes the users.
 pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     let file = server.global.config.file.as_ref().ok_or("ERR The server is running without a config file")?;
     let current = |name: &String| Some((name.clone(), read(server, name)?));
     let settings: Vec<_> = server.tunables.changed.iter().filter_map(current).collect();
-    (file.write)(&file.path, &settings).map_err(|error| format!("ERR Rewriting config file: {error}"))?;
+    let users = server.changed_user_lines();
+    if users.is_some() && !file.has_all_users {
+        return Err("ERR Rewriting config file: the users have changed, but some come from an included file or a flag: \
+                    move their lines to the main file"
+            .into());
+    }
+    (file.write)(&file.path, &settings, users.as_deref())
+        .map_err(|error| format!("ERR Rewriting config file: {error}"))?;
+    if let Some(users) = users {
+        server.note_user_lines(users);
+    }
     OK
 }

@@ -150,12 +150,15 @@ fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
 }
 
 /// Changes settings in a file. Its other lines and all comments stay.
-pub(super) fn write(path: &Path, settings: &[(String, String)]) -> io::Result<()> {
+pub(super) fn write(path: &Path, settings: &[(String, String)], users: Option<&str>) -> io::Result<()> {
     if let Some((name, _)) = settings.iter().find(|(_, value)| value.contains(['\n', '\r'])) {
         return Err(io::Error::other(format!("the value of {name} has a line break")));
     }
     let path = fs::canonicalize(path)?;
-    let text = changed(&fs::read_to_string(&path)?, settings);
+    let mut text = changed(&fs::read_to_string(&path)?, settings);
+    if let Some(users) = users {
+        text = without_users(&text) + users;
+    }
     let new = path.with_extension("new");
     // The file may hold passwords.
     let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
@@ -284,6 +287,11 @@ fn list(value: &str) -> String {
     let is_between = |character: char| character.is_whitespace() || ",\"'“”„‘’‚".contains(character);
     let values = value.split(is_between);
     values.filter(|value| !value.is_empty()).collect::<Vec<_>>().join(",")
+}
+
+fn without_users(text: &str) -> String {
+    let is_user = |line: &&str| parse(line).ok().flatten().is_some_and(|line| line.name == "user");
+    text.split_inclusive('\n').filter(|line| !is_user(line)).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quipu_server::{Config, Level};
 use rustix::process::{Pid, Signal, kill_process};
-use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use super::STOPPED;
@@ -85,7 +85,7 @@ pub(super) fn run(
     messages: &Messages,
     service: &Service,
 ) -> Result<ExitCode, Exit> {
-    let mut signals = Signals::new([SIGCHLD, SIGINT, SIGTERM]).map_err(Exit::crash)?;
+    let mut signals = Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(Exit::crash)?;
     let mut processes = Vec::new();
     for place in 0..plan.processes.len() {
         match Process::start(place) {
@@ -105,7 +105,7 @@ pub(super) fn run(
         messages.write(Level::Notice, &introduction(config, plan));
     }
     let (mut is_ending, mut code) = (false, ExitCode::SUCCESS);
-    for signal in signals.forever() {
+    for signal in signals.forever().filter(|signal| *signal != SIGHUP) {
         if signal != SIGCHLD {
             is_ending = true;
             processes.iter().for_each(Process::stop);

@@ -1,4 +1,5 @@
-//! The sources of settings, in the order of their precedence: flags, the environment, and the file.
+//! The sources of settings, in the order of their precedence: flags, the environment, the file, and the defaults of
+//! a container image.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -29,14 +30,18 @@ pub(super) fn combine(
 ) -> Result<Combined, Exit> {
     let flag_dir = last(&redis.lines, "dir").map(PathBuf::from);
     let mut lines = path.as_deref().map(file::read).transpose()?.unwrap_or_default();
+    let is_empty = lines.is_empty();
     lines.extend(file::with_includes(redis.lines)?);
     let mut sorted = Sorted::of(&lines)?;
+    if let Some(path) = path.as_ref().filter(|_| is_empty) {
+        sorted.warnings.push(format!("`{}` has no settings", path.display()));
+    }
     let mut others = sorted.settings()?;
     if let Some(dir) = last(&lines, "dir").map(Path::new) {
         others.resolve_paths(dir);
         if flag_dir.is_some() {
             flags.resolve_paths(dir);
-            // The flag precedes the variable, which the Docker image sets.
+            // The flag precedes the variable.
             let variable = env::var_os("QUIPU_DATA").map(PathBuf::from);
             let data = value(flags.data).filter(|data| Some(data) != variable.as_ref());
             flags.data = Some(Given(data.or(flag_dir)));
@@ -47,7 +52,18 @@ pub(super) fn combine(
         password: sorted.as_written("requirepass").filter(|_| value(flags.requirepass.clone()).is_none()),
         secret: sorted.as_written("secret").filter(|_| value(flags.secret.clone()).is_none()),
     };
-    let mut settings = flags.or(others);
+    let image = image_defaults()?;
+    if let (Some(volume), Some(chosen)) = (value(image.data.clone()), value(others.data.clone()))
+        && value(flags.data.clone()).is_none()
+        && has_site(&volume)
+        && !has_site(&chosen)
+    {
+        // Earlier images overrode the file, so the site's data is in the volume.
+        let (kept, ignored) = (volume.display(), chosen.display());
+        sorted.warnings.push(format!("the data stays in `{kept}`: to use `{ignored}`, move it there"));
+        others.data = None;
+    }
+    let mut settings = flags.or(others).or(image);
     let peers = values(settings.peer.clone());
     if peers.iter().any(|peer| peer.0.uses_tls) {
         settings.tls.require_for_links()?;
@@ -57,12 +73,15 @@ pub(super) fn combine(
             .warnings
             .push("the password in --peer is not used: sites authenticate with --secret".to_owned());
     }
-    let file = path.map(|path| SettingsFile { path, write: file::write });
+    let has_all_users = lines.iter().all(|line| line.name != "user" || line.file == path);
+    let file = path.map(|path| SettingsFile { path, write: file::write, has_all_users });
     let mut config = Config { legacy, file, users: sorted.users, ..settings.clone().config() };
     config.more.append(&mut sorted.more);
     if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
-        prepare_dir(&config.data, &lines)?;
+        fs::create_dir_all(&config.data)
+            .map_err(|error| Exit::usage(format!("cannot use `{}`: {error}", config.data.display())))?;
     }
+    refuse_redis_data(&config.data, &lines)?;
     let mut warnings = sorted.warnings;
     warnings.extend(value(settings.maxmemory.clone()).and_then(Memory::warning));
     if !sorted.ignored.is_empty() {
@@ -71,17 +90,30 @@ pub(super) fn combine(
     Ok(Combined { settings, config, warnings })
 }
 
+/// Returns the settings of `QUIPU_DEFAULT_BIND` and the like. An image must not override the file of its operator.
+fn image_defaults() -> Result<Settings, Exit> {
+    let line = |name: &str| {
+        let value = env::var(format!("QUIPU_DEFAULT_{}", name.to_uppercase())).ok()?;
+        Some(Line::of_flag(name, &[&value]))
+    };
+    let lines: Vec<_> = ["bind", "port", "data"].into_iter().filter_map(line).collect();
+    Sorted::of(&lines)?.settings()
+}
+
+/// Returns true if a directory has the data of a site.
+fn has_site(dir: &Path) -> bool {
+    let is_ours = |name: &str| name == "site" || name.starts_with("range-");
+    fs::read_dir(dir).into_iter().flatten().flatten().any(|file| is_ours(&file.file_name().to_string_lossy()))
+}
+
 /// Returns the value that counts for a directive, unless it is empty.
 fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
     lines.iter().rfind(|line| line.name == name).map(|line| &*line.value).filter(|value| !value.is_empty())
 }
 
-/// Creates Redis's `dir`. Refuses one with data of Redis: the server would start empty, and `SAVE` overwrite it.
-fn prepare_dir(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
-    let unusable = |error| Exit::usage(format!("cannot use `{}`: {error}", dir.display()));
-    let files = fs::create_dir_all(dir).and_then(|()| fs::read_dir(dir)).map_err(unusable)?;
-    let is_ours = |name: &str| name == "site" || name.starts_with("range-");
-    if files.flatten().any(|file| is_ours(&file.file_name().to_string_lossy())) {
+/// Refuses a new data directory with data of Redis: the server would start empty, and `SAVE` overwrite it.
+fn refuse_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
+    if has_site(dir) {
         return Ok(());
     }
     let defaults = [
@@ -92,7 +124,8 @@ fn prepare_dir(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
     let mut paths = defaults.iter().map(|(name, default)| dir.join(last(lines, name).unwrap_or(default)));
     let Some(data) = paths.find(|path| path.exists()) else { return Ok(()) };
     Err(Exit::usage(format!(
-        "`dir` has data of Redis, which this server does not load at its start: choose an empty directory with --dir, and then run `quipu import {}`",
+        "`{}` has data of Redis, which this server does not load at its start: choose an empty directory with --data, and then run `quipu import {}`",
+        dir.display(),
         data.display()
     )))
 }

@@ -1,0 +1,245 @@
+//! The users in a site's configuration, and when they replace those of the cluster.
+//!
+//! Users belong to the cluster, but each site has its own ACL file or `user` lines. A site applies them at its start
+//! only if the operator has changed them there. Otherwise every restart would undo the changes made at other sites.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use quipu_site::Site;
+
+use super::Server;
+use crate::acl::file::{self, Source, SourceKind};
+use crate::acl::{DEFAULT, User, stored_users};
+use crate::registry::Client;
+
+/// The configured users of a range that has not taken them yet: it has no data, or cannot write.
+pub(super) struct Pending {
+    source: Source,
+    /// True if the range had no data at its start.
+    is_new: bool,
+}
+
+impl Pending {
+    /// Returns true if the configured users must replace the stored ones.
+    fn replaces(&self, site: &Site) -> bool {
+        let (store, source) = (&site.store, &self.source);
+        if site.only_reads() {
+            return false;
+        }
+        match (source.kind, file::applied_at(store, site.name().as_str())) {
+            (SourceKind::None, _) => false,
+            // The last `user` line may have been removed, or there never was one.
+            (SourceKind::Lines, applied) if source.users.is_empty() => {
+                applied.is_some_and(|applied| applied.kind == SourceKind::Lines && !applied.is_of(source))
+            }
+            (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(store, source),
+            (_, None) if self.is_new => !file::has_users(store),
+            (_, None) => !file::is_latest(store, source),
+        }
+    }
+
+    /// Returns the users that apply meanwhile, unless the stored ones do.
+    pub(super) fn provisional(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
+        (site.is_loading() || self.replaces(site)).then_some(&self.source.users)
+    }
+}
+
+impl Server {
+    /// Reads the configured users for a range that has just been opened. They take effect at once.
+    pub(crate) fn expect_users(&mut self, range: u16) -> Result<(), String> {
+        let source = Source::of(self.acl.catalog(), &self.global.config)?;
+        if source.kind == SourceKind::File && source.users.is_empty() && range == self.shards.first().range()
+        {
+            self.global.logger.warn(format!("the ACL file {} has no users", source.name));
+        }
+        let Some(shard) = self.shards.get(range) else { return Ok(()) };
+        let pending = Pending { source, is_new: shard.site.is_loading() };
+        if !pending.is_new && pending.replaces(&shard.site) {
+            Self::check_format(&shard.site)?;
+        }
+        self.pending_users.insert(range, pending);
+        self.read_users();
+        self.settle_users();
+        Ok(())
+    }
+
+    /// Applies the configured users to the ranges that have become ready for them.
+    pub(super) fn settle_users(&mut self) {
+        if self.pending_users.is_empty() || self.global.script.is_paused() {
+            return;
+        }
+        for range in self.pending_users.keys().copied().collect::<Vec<_>>() {
+            let Some(shard) = self.shards.get(range) else {
+                self.pending_users.remove(&range);
+                continue;
+            };
+            let can_write = || shard.refusal(&self.global.config, true, false).is_none();
+            if !shard.site.is_loading()
+                && (shard.site.only_reads() || can_write())
+                && let Some(pending) = self.pending_users.remove(&range)
+            {
+                self.settle(range, &pending);
+            }
+        }
+    }
+
+    fn settle(&mut self, range: u16, pending: &Pending) {
+        let provisional = Arc::clone(self.acl.users());
+        if let Err(problem) = self.apply(range, pending) {
+            self.global.logger.warn(format!("the configured users are not in effect: {problem}"));
+        }
+        self.read_users();
+        if range != self.shards.first().range() {
+            return;
+        }
+
+        // A client that came early may have logged in by rules that the cluster does not have.
+        let users = self.acl.users();
+        let is_outdated = |client: &&Rc<Client>| {
+            let name = client.user();
+            !client.is_own() && provisional.get(&name).map(User::logins) != users.get(&name).map(User::logins)
+        };
+        for id in self.global.clients.iter().filter(is_outdated).map(|client| client.id).collect::<Vec<_>>() {
+            self.global.clients.kill(id);
+        }
+        let default = self.acl.users().get(DEFAULT);
+        if self.global.config.password.as_ref().is_some_and(|own| default.is_some_and(|it| it.ignores(own))) {
+            self.global.logger.warn(
+                "`requirepass` has no effect, because the user `default` has another password: change that with \
+                 CONFIG SET requirepass, or in the user's line",
+            );
+        }
+    }
+
+    fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), String> {
+        let (site, source) = (&self.shard(range).map_err(|_| "the range has moved")?.site, &pending.source);
+        if site.only_reads() {
+            return Ok(());
+        }
+        if pending.replaces(site) {
+            self.replace_users(range, source)?;
+        } else if Self::check_format(site).is_ok() {
+            if pending.is_new && !source.users.is_empty() && !file::is_latest(&site.store, source) {
+                self.global.logger.warn(format!(
+                    "this site has taken the users of its cluster, not those of {}: ACL LIST shows them",
+                    source.name
+                ));
+            }
+            self.note_applied(range, source);
+        }
+        self.follow_password(range)
+    }
+
+    /// Replaces all users with those of the ACL file.
+    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
+        self.replace_users(range, &Source::file(self.acl.catalog(), path)?)
+    }
+
+    fn replace_users(&mut self, range: u16, source: &Source) -> Result<(), String> {
+        let before = stored_users(
+            self.acl.catalog(),
+            &self.shard(range).map_err(|_| "the range has moved")?.site.store,
+        );
+        let removed: Vec<_> = before.keys().filter(|name| !source.users.contains_key(*name)).collect();
+        let kept = source.users.iter().map(|(name, user)| (&**name, Some(user)));
+        self.store_users(
+            range,
+            &removed.iter().map(|name| (&***name, None)).chain(kept).collect::<Vec<_>>(),
+        )?;
+        self.note_latest(range, source);
+        self.global.logger.notice(format!(
+            "the users of all sites are now those of {}: {} defined, {} removed",
+            source.name,
+            source.users.len(),
+            removed.len()
+        ));
+        Ok(())
+    }
+
+    /// Writes all users into the ACL file.
+    pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
+        let source = Source::saved(SourceKind::File, self.acl.users().text());
+        file::write(path, &source.text)?;
+        self.note_latest(range, &source);
+        Ok(())
+    }
+
+    /// Returns the `user` lines that `CONFIG REWRITE` must write. `None` if those of the file are current.
+    pub(crate) fn changed_user_lines(&self) -> Option<String> {
+        let (catalog, config) = (self.acl.catalog(), &self.global.config);
+        let site = &self.shards.first().site;
+        if config.acl_file.is_some() || site.is_loading() {
+            return None;
+        }
+        let text = file::text(stored_users(catalog, &site.store).iter());
+        let configured = Source::of(catalog, config).ok()?;
+        (text != file::text(configured.users.iter())).then_some(text)
+    }
+
+    /// Notes that the configuration file now has these `user` lines.
+    pub(crate) fn note_user_lines(&mut self, text: String) {
+        self.global.config.users.clone_from(&text);
+        let source = Source::saved(SourceKind::Lines, text);
+        for range in self.shards.ranges() {
+            self.note_latest(range, &source);
+        }
+    }
+
+    /// Makes the site's password the only one of `default`, if that user has passwords of its own.
+    pub(crate) fn apply_password(&mut self) -> Result<(), String> {
+        let first = self.shards.first();
+        let stored = stored_users(self.acl.catalog(), &first.site.store).remove(DEFAULT);
+        let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else { return Ok(()) };
+        default.set_password(self.global.config.password.as_deref());
+        self.store_users(first.range(), &[(DEFAULT, Some(&default))])
+    }
+
+    /// Passes a changed `requirepass` on to `default`, if that user has the site's former one among its passwords.
+    fn follow_password(&mut self, range: u16) -> Result<(), String> {
+        let Some(password) = &self.global.config.password else { return Ok(()) };
+        let Some(site) = self.shards.get(range).map(|shard| &shard.site) else { return Ok(()) };
+        let Some(mut default) = stored_users(self.acl.catalog(), &site.store).remove(DEFAULT) else {
+            return Ok(());
+        };
+        let former = file::password_at(&site.store, site.name().as_str());
+        if former.is_some_and(|former| default.replace_password(&former, password)) {
+            self.store_users(range, &[(DEFAULT, Some(&default))])?;
+            self.global
+                .logger
+                .notice("`requirepass` has changed, and so has the password of `default` at all sites");
+        }
+        self.note_password(range);
+        Ok(())
+    }
+
+    /// Notes the hash of the site's password if `default` has it. The other sites then know that hash anyway.
+    pub(super) fn note_password(&mut self, range: u16) {
+        let (Some(password), Some(shard)) = (&self.global.config.password, self.shards.get_mut(range)) else {
+            return;
+        };
+        let default = stored_users(self.acl.catalog(), &shard.site.store).remove(DEFAULT);
+        if default.is_some_and(|default| default.has_password(password)) {
+            let name = shard.site.name();
+            file::note_password(&mut shard.site.store, name.as_str(), password);
+        }
+    }
+
+    /// Notes that the cluster's users are those of a source.
+    fn note_latest(&mut self, range: u16, source: &Source) {
+        if let Some(shard) = self.shards.get_mut(range).filter(|shard| !shard.site.only_reads()) {
+            file::note_latest(&mut shard.site.store, source);
+            self.note_applied(range, source);
+        }
+    }
+
+    fn note_applied(&mut self, range: u16, source: &Source) {
+        if let Some(shard) = self.shards.get_mut(range) {
+            let name = shard.site.name();
+            file::note_applied(&mut shard.site.store, name.as_str(), source);
+            shard.request_commit();
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Users and passwords in a site's files: what the operator last wrote holds.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::client::Client;
+use crate::nats::Nats;
+use crate::process::Process;
+use crate::{Site, TempDir, free_ports, wait_for};
+
+/// The SHA-256 of `old`.
+const OLD: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4";
+
+const NO_LOGIN: &str = "-NOAUTH Authentication required.";
+
+fn write(dir: &TempDir, name: &str, text: &str) -> PathBuf {
+    let path = dir.0.join(name);
+    fs::write(&path, text).unwrap();
+    path
+}
+
+fn configured(dir: &TempDir, text: &str) -> Site {
+    Site::start("paris", &format!("--config {}", write(dir, "redis.conf", text).display()))
+}
+
+fn restart(site: &mut Site) {
+    assert_eq!(site.stop(), Some(0));
+    site.restart();
+}
+
+fn logs_in(site: &Site, login: &str) -> bool {
+    site.client().call(&format!("AUTH {login}")) == "+OK"
+}
+
+fn login(site: &Site, login: &str) -> Client {
+    let mut client = site.client();
+    client.expect(&[(&format!("AUTH {login}"), "+OK")]);
+    client
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_founder_on_a_shared_log_has_its_users_from_the_first_command() {
+    let (dir, nats) = (TempDir::new(), Nats::start());
+    let file = write(&dir, "users.acl", "user default off\nuser app on >pw ~* &* +@all\n");
+    let paris = Site::start("paris", &format!("{} --aclfile {}", nats.option(), file.display()));
+    paris.client().expect(&[("SET k 1", NO_LOGIN)]);
+    login(&paris, "app pw").until("SET k 1", |reply| reply == "+OK");
+
+    let tokyo = Site::start("tokyo", &nats.option());
+    wait_for("the users", || tokyo.client().try_call("AUTH app pw").ok().filter(|reply| reply == "+OK"));
+}
+
+#[test]
+fn a_site_without_a_cluster_goes_by_its_own_file() {
+    let dir = TempDir::new();
+    let file = write(&dir, "users.acl", "user default off\nuser app on >pw ~* &* +@all\n");
+    let site =
+        Site::start("tokyo", &format!("--peer 127.0.0.1:{} --aclfile {}", free_ports(), file.display()));
+    site.client().expect(&[("CONFIG GET port", NO_LOGIN)]);
+    assert!(login(&site, "app pw").call("GET k").starts_with("-LOADING"));
+}
+
+#[test]
+fn a_client_that_came_before_the_users_must_log_in() {
+    let mut paris = Site::start("paris", &format!("--port {}", free_ports()));
+    paris.client().expect(&[("ACL SETUSER default >pw", "+OK")]);
+    assert_eq!(paris.stop(), Some(0));
+    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
+    let mut early = tokyo.client();
+    early.expect(&[("ACL WHOAMI", "\"default\"")]);
+    paris.restart();
+    assert!(early.rest().is_empty(), "the client is disconnected");
+    tokyo.client().expect(&[("GET k", NO_LOGIN)]);
+}
+
+#[test]
+fn only_a_changed_file_replaces_the_users() {
+    let dir = TempDir::new();
+    let text = "user default on nopass ~* &* +@all\nuser leaver on >pw ~* +@all\n";
+    let [first, second] = ["paris.acl", "tokyo.acl"].map(|name| write(&dir, name, text));
+    let paris = Site::start("paris", &format!("--aclfile {}", first.display()));
+    let mut tokyo =
+        Site::start("tokyo", &format!("--peer 127.0.0.1:{} --aclfile {}", paris.port, second.display()));
+    tokyo.until_member();
+    let changes = [("ACL DELUSER leaver", ":1"), ("ACL SETUSER shop on >pw", "+OK"), ("ACL SAVE", "+OK")];
+    paris.client().expect(&[&changes[..], &[("WAIT 1 0", ":1")]].concat());
+    restart(&mut tokyo);
+    tokyo.until_member();
+    for site in [&paris, &tokyo] {
+        site.client().expect(&[("ACL USERS", "*[\"default\" \"shop\"]")]);
+    }
+
+    fs::write(&second, "user till on >pw\n").unwrap();
+    restart(&mut tokyo);
+    paris.client().until("ACL USERS", |users| users == "*[\"default\" \"till\"]");
+}
+
+#[test]
+fn the_last_user_line_can_be_removed() {
+    let dir = TempDir::new();
+    let mut site = configured(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
+    assert!(logs_in(&site, "visitor pw"));
+    write(&dir, "redis.conf", "requirepass admin\n");
+    restart(&mut site);
+    assert!(!logs_in(&site, "visitor pw"));
+
+    // A file that says nothing about users leaves those of commands alone.
+    login(&site, "admin").expect(&[("ACL SETUSER shop on >pw", "+OK")]);
+    restart(&mut site);
+    assert!(logs_in(&site, "shop pw"));
+}
+
+#[test]
+fn a_rewrite_saves_changed_users_only() {
+    let dir = TempDir::new();
+    let text = "user one on >pw ~* +@all\ntimeout 0\n";
+    let mut site = configured(&dir, text);
+    let conf = || fs::read_to_string(dir.0.join("redis.conf")).unwrap();
+    site.client().expect(&[("CONFIG REWRITE", "+OK")]);
+    assert_eq!(conf(), text);
+
+    site.client().expect(&[("ACL SETUSER two on >pw", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    site.client().expect(&[("ACL SETUSER unsaved on >pw", "+OK")]);
+    restart(&mut site);
+    assert!(logs_in(&site, "unsaved pw"), "the rewritten file does not count as changed");
+
+    write(&dir, "redis.conf", &(conf() + "user three on >pw\n"));
+    restart(&mut site);
+    site.client().expect(&[("ACL USERS", "*[\"default\" \"one\" \"three\" \"two\"]")]);
+    assert!(logs_in(&site, "one pw") && logs_in(&site, "two pw"));
+}
+
+#[test]
+fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
+    let dir = TempDir::new();
+    let included = write(&dir, "users.conf", "user one on >pw\n");
+    let site = configured(&dir, &format!("include {}\n", included.display()));
+    site.client().expect(&[("CONFIG REWRITE", "+OK"), ("ACL SETUSER two on >pw", "+OK")]);
+    assert!(site.client().call("CONFIG REWRITE").contains("move their lines to the main file"));
+}
+
+#[test]
+fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
+    let dir = TempDir::new();
+    let line = format!("user default on #{OLD} sanitize-payload ~* &* alldbs +@all\n");
+    let mut site = configured(&dir, &format!("requirepass old\n{line}"));
+    let works =
+        |site: &Site| ["old", "new", "newer"].into_iter().filter(|it| logs_in(site, it)).collect::<Vec<_>>();
+
+    let mut client = login(&site, "old");
+    assert!(client.call("CONFIG SET requirepass new timeout x").starts_with("-ERR"));
+    assert_eq!(works(&site), ["old"]);
+    client.expect(&[("CONFIG SET requirepass new", "+OK")]);
+    assert_eq!(works(&site), ["new"]);
+
+    write(&dir, "redis.conf", &format!("requirepass newer\n{line}"));
+    restart(&mut site);
+    assert_eq!(works(&site), ["newer"]);
+}
+
+#[test]
+fn permissions_of_the_default_user_leave_the_password_to_each_site() {
+    let paris = Site::start("paris", "--requirepass one");
+    let tokyo = Site::start("tokyo", &format!("--requirepass two --peer 127.0.0.1:{}", paris.port));
+    login(&tokyo, "two").until("EXISTS k", |reply| reply.starts_with(':'));
+    login(&paris, "one").expect(&[("ACL SETUSER default -keys", "+OK"), ("WAIT 1 0", ":1")]);
+    assert!(login(&tokyo, "two").call("KEYS *").starts_with("-NOPERM"));
+    assert!(!logs_in(&tokyo, "one"));
+}
+
+#[test]
+fn files_without_an_effect_and_replaced_users_are_reported() {
+    let other_password = format!("requirepass new\nuser default on #{OLD} ~* +@all\n");
+    for (flag, text, message) in [
+        ("--config", "# nothing\n", "`file` has no settings"),
+        ("--aclfile", "\n", "the ACL file `file` has no users"),
+        ("--aclfile", "\u{feff}user ana on\r\n", "are now those of `file`: 1 defined, 0 removed"),
+        ("--config", &other_password, "`requirepass` has no effect"),
+    ] {
+        let dir = TempDir::new();
+        write(&dir, "file", text);
+        Process::serve(&dir, &format!("--port 0 {flag} file")).until_reported(message);
+    }
+}
