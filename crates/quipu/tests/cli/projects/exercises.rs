@@ -14,12 +14,14 @@ use crate::Folder;
 enum Reason {
     /// The verdict contains all of these.
     Says(&'static [&'static str]),
+    /// This goal of a challenge is missed.
+    Misses(&'static str),
     /// The wrong final reads of a counter, and the right sum, have this relation.
     Reads(fn(&[i64], i64) -> bool),
 }
 
 fn reason(exercise: Exercise) -> Reason {
-    use Reason::{Reads, Says};
+    use Reason::{Misses, Reads, Says};
 
     match exercise.id().as_str() {
         "lost-update" => Reads(|reads, sum| agree(reads) && reads[0] < sum),
@@ -47,13 +49,13 @@ fn reason(exercise: Exercise) -> Reason {
         // Each node lacks the decrements of the others.
         "half-merged" => Reads(|reads, sum| !agree(reads) && reads.iter().all(|read| *read > sum)),
         "fixed-point" => Says(&["Cause: Rounding error"]),
-        "1" => Says(&["Missed: each reply repeats the payload"]),
+        "1" => Misses("each reply repeats the payload"),
         "2" => Says(&["does not contain the node's name"]),
-        "3a" | "3b" | "3c" | "3d" | "3e" => Says(&["Missed: no acknowledged value is lost"]),
-        "5a" => Says(&["Missed: committed offsets are kept"]),
-        "5b" | "5c" => Says(&["Missed: no message is lost or reordered"]),
-        "6a" => Says(&["Missed:", "null"]),
-        "6b" | "6c" => Says(&["Missed:", "reach"]),
+        "3a" | "3b" | "3c" | "3d" | "3e" => Misses("no acknowledged value is lost"),
+        "5a" => Misses("committed offsets are kept"),
+        "5b" | "5c" => Misses("no message is lost or reordered"),
+        "6a" => Misses("a missing key reads as null"),
+        "6b" | "6c" => Misses("writes reach all nodes"),
         id => panic!("no reason is listed for {id}"),
     }
 }
@@ -66,6 +68,9 @@ impl Reason {
     fn is_in(&self, verdict: &str) -> bool {
         match self {
             Self::Says(phrases) => phrases.iter().all(|phrase| verdict.contains(phrase)),
+            Self::Misses(goal) => {
+                verdict.lines().any(|line| line.starts_with("missed ") && line.contains(goal))
+            }
             Self::Reads(holds) => wrong_reads(verdict).is_some_and(|(reads, sum)| holds(&reads, sum)),
         }
     }
