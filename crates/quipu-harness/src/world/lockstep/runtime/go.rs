@@ -148,7 +148,9 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 
 fn is_main(file: &Path) -> bool {
     let text = fs::read_to_string(file).unwrap_or_default();
-    let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
+    let has = |start: &str| {
+        text.lines().any(|line| line.trim_start_matches('\u{feff}').trim_start().starts_with(start))
+    };
     has("package main") && (has("func main(") || has("func main ("))
 }
 
