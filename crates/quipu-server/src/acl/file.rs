@@ -19,8 +19,8 @@ const APPLIED: &[u8] = b"\0aclfile ";
 const PASSWORD: &[u8] = b"\0requirepass ";
 
 /// The users that a site is configured with.
-pub(crate) struct Source {
-    pub(crate) kind: SourceKind,
+pub(crate) struct UserSource {
+    pub(crate) kind: UserSourceKind,
     /// The name of the source in messages.
     pub(crate) name: String,
     pub(crate) text: String,
@@ -28,7 +28,7 @@ pub(crate) struct Source {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SourceKind {
+pub(crate) enum UserSourceKind {
     File,
     /// The `user` lines of the configuration, even if it has none.
     Lines,
@@ -38,18 +38,18 @@ pub(crate) enum SourceKind {
 
 /// The source that a site had when it last started, or saved its users.
 pub(crate) struct Applied {
-    pub(crate) kind: SourceKind,
+    pub(crate) kind: UserSourceKind,
     hash: String,
 }
 
-impl Source {
+impl UserSource {
     pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, String> {
         if let Some(path) = &config.acl_file {
             return Self::file(catalog, path);
         }
         let is_silent = config.file.is_none() && config.users.is_empty();
         Ok(Self {
-            kind: if is_silent { SourceKind::None } else { SourceKind::Lines },
+            kind: if is_silent { UserSourceKind::None } else { UserSourceKind::Lines },
             name: "the `user` lines".to_owned(),
             text: config.users.clone(),
             users: parse(catalog, "`user` line", &config.users)?,
@@ -61,11 +61,11 @@ impl Source {
         let text = std::fs::read_to_string(path)
             .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
-        Ok(Self { kind: SourceKind::File, name: format!("`{name}`"), text, users })
+        Ok(Self { kind: UserSourceKind::File, name: format!("`{name}`"), text, users })
     }
 
     /// A text that has just been written, to be remembered.
-    pub(crate) const fn saved(kind: SourceKind, text: String) -> Self {
+    pub(crate) const fn saved(kind: UserSourceKind, text: String) -> Self {
         Self { kind, name: String::new(), text, users: BTreeMap::new() }
     }
 
@@ -75,7 +75,7 @@ impl Source {
 }
 
 impl Applied {
-    pub(crate) fn is_of(&self, source: &Source) -> bool {
+    pub(crate) fn is_of(&self, source: &UserSource) -> bool {
         self.hash == source.hash()
     }
 }
@@ -128,27 +128,27 @@ pub(crate) fn has_users(store: &Store) -> bool {
 }
 
 /// Returns true if the cluster has read or written this text last.
-pub(crate) fn is_latest(store: &Store, source: &Source) -> bool {
+pub(crate) fn is_latest(store: &Store, source: &UserSource) -> bool {
     store.reserved_field(LATEST).is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
-pub(crate) fn note_latest(store: &mut Store, source: &Source) {
+pub(crate) fn note_latest(store: &mut Store, source: &UserSource) {
     note(store, LATEST, &source.hash());
 }
 
 pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
     let noted = noted(store, &[APPLIED, site.as_bytes()].concat())?;
     let (kind, hash) = noted.split_once(' ')?;
-    let kind = if kind == "lines" { SourceKind::Lines } else { SourceKind::File };
+    let kind = if kind == "lines" { UserSourceKind::Lines } else { UserSourceKind::File };
     Some(Applied { kind, hash: hash.to_owned() })
 }
 
 /// Notes the source of a site. A site that has never had users in its configuration writes nothing.
-pub(crate) fn note_applied(store: &mut Store, site: &str, source: &Source) {
+pub(crate) fn note_applied(store: &mut Store, site: &str, source: &UserSource) {
     let kind = match source.kind {
-        SourceKind::File => "file",
-        SourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => "lines",
-        SourceKind::Lines | SourceKind::None => return,
+        UserSourceKind::File => "file",
+        UserSourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => "lines",
+        UserSourceKind::Lines | UserSourceKind::None => return,
     };
     note(store, &[APPLIED, site.as_bytes()].concat(), &format!("{kind} {}", source.hash()));
 }

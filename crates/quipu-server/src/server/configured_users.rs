@@ -11,13 +11,13 @@ use std::sync::Arc;
 use quipu_site::Site;
 
 use super::Server;
-use crate::acl::file::{self, Source, SourceKind};
+use crate::acl::file::{self, UserSource, UserSourceKind};
 use crate::acl::{DEFAULT, User, stored_users};
 use crate::registry::Client;
 
 /// The configured users of a range that has not taken them yet: it has no data, or cannot write.
 pub(super) struct Pending {
-    source: Source,
+    source: UserSource,
     /// True if the range had no data at its start.
     is_new: bool,
 }
@@ -30,10 +30,10 @@ impl Pending {
             return false;
         }
         match (source.kind, file::applied_at(store, site.name().as_str())) {
-            (SourceKind::None, _) => false,
+            (UserSourceKind::None, _) => false,
             // The last `user` line may have been removed, or there never was one.
-            (SourceKind::Lines, applied) if source.users.is_empty() => {
-                applied.is_some_and(|applied| applied.kind == SourceKind::Lines && !applied.is_of(source))
+            (UserSourceKind::Lines, applied) if source.users.is_empty() => {
+                applied.is_some_and(|applied| applied.kind == UserSourceKind::Lines && !applied.is_of(source))
             }
             (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(store, source),
             (_, None) if self.is_new => !file::has_users(store),
@@ -50,8 +50,10 @@ impl Pending {
 impl Server {
     /// Reads the configured users for a range that has just been opened. They take effect at once.
     pub(crate) fn expect_users(&mut self, range: u16) -> Result<(), String> {
-        let source = Source::of(self.acl.catalog(), &self.global.config)?;
-        if source.kind == SourceKind::File && source.users.is_empty() && range == self.shards.first().range()
+        let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
+        if source.kind == UserSourceKind::File
+            && source.users.is_empty()
+            && range == self.shards.first().range()
         {
             self.global.logger.warn(format!("the ACL file {} has no users", source.name));
         }
@@ -135,10 +137,10 @@ impl Server {
 
     /// Replaces all users with those of the ACL file.
     pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
-        self.replace_users(range, &Source::file(self.acl.catalog(), path)?)
+        self.replace_users(range, &UserSource::file(self.acl.catalog(), path)?)
     }
 
-    fn replace_users(&mut self, range: u16, source: &Source) -> Result<(), String> {
+    fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), String> {
         let before = stored_users(
             self.acl.catalog(),
             &self.shard(range).map_err(|_| "the range has moved")?.site.store,
@@ -161,7 +163,7 @@ impl Server {
 
     /// Writes all users into the ACL file.
     pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
-        let source = Source::saved(SourceKind::File, self.acl.users().text());
+        let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
         file::write(path, &source.text)?;
         self.note_latest(range, &source);
         Ok(())
@@ -175,14 +177,14 @@ impl Server {
             return None;
         }
         let text = file::text(stored_users(catalog, &site.store).iter());
-        let configured = Source::of(catalog, config).ok()?;
+        let configured = UserSource::of(catalog, config).ok()?;
         (text != file::text(configured.users.iter())).then_some(text)
     }
 
     /// Notes that the configuration file now has these `user` lines.
     pub(crate) fn note_user_lines(&mut self, text: String) {
         self.global.config.users.clone_from(&text);
-        let source = Source::saved(SourceKind::Lines, text);
+        let source = UserSource::saved(UserSourceKind::Lines, text);
         for range in self.shards.ranges() {
             self.note_latest(range, &source);
         }
@@ -228,14 +230,14 @@ impl Server {
     }
 
     /// Notes that the cluster's users are those of a source.
-    fn note_latest(&mut self, range: u16, source: &Source) {
+    fn note_latest(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range).filter(|shard| !shard.site.only_reads()) {
             file::note_latest(&mut shard.site.store, source);
             self.note_applied(range, source);
         }
     }
 
-    fn note_applied(&mut self, range: u16, source: &Source) {
+    fn note_applied(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range) {
             let name = shard.site.name();
             file::note_applied(&mut shard.site.store, name.as_str(), source);

@@ -26,6 +26,7 @@ use offline::Pyodide;
 /// Each lesson runs tests, measures how often they fail, and shows a fix. Without arguments, this lists the lessons.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct LearnCommand {
     /// Lessons to show, by name or number
     lessons: Vec<String>,

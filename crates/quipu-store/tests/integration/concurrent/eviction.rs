@@ -1,6 +1,6 @@
 //! Evictions: a site whose memory is full removes keys for all sites.
 
-use quipu_store::{EvictionOrder, FORMAT, Policy};
+use quipu_store::{COMMANDS, Database, EvictionOrder, FORMAT, Policy, Replies, execute};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -57,13 +57,15 @@ fn keys_that_another_site_uses_are_not_taken_first() {
 
 #[test]
 fn every_command_answers_a_call_with_few_arguments_while_uses_are_noted() {
-    for command in quipu_store::COMMANDS {
+    for command in COMMANDS {
         let mut sites = Sites::of(FORMAT);
         sites.stores[0].set_policy(Policy::All(EvictionOrder::Idle), 5);
         for arguments in ["", " k", " k 1"] {
             let line = command.name.replace('|', " ") + arguments;
-            let reply = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| sites.call(0, &line)));
-            assert!(reply.is_ok(), "`{line}` panics");
+            let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+            let mut replies = Replies::default();
+            execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
+            assert_eq!(replies.take().len(), 1, "{line}");
         }
     }
 }

@@ -9,6 +9,7 @@ use std::process::{self, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs, io, thread};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 
 use crate::exit::Exit;
@@ -31,7 +32,7 @@ const FILES: [(&str, usize); 5] = [
 ];
 
 /// The time that npm gets for the download of 6 MB.
-const NPM_TIMEOUT: Duration = Duration::from_secs(600);
+const NPM_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The files of Pyodide, by name.
 pub(super) struct Pyodide(Vec<(&'static str, Vec<u8>)>);
@@ -73,7 +74,7 @@ impl Pyodide {
             let _ = writeln!(
                 whole,
                 r#"<script type="text/plain" data-pyodide="{name}">{}</script>"#,
-                base64(bytes)
+                BASE64_STANDARD.encode(bytes)
             );
         }
         whole + scripts
@@ -116,8 +117,9 @@ fn write_project(project: &Path) -> io::Result<()> {
 }
 
 /// Runs `npm ci`, which uses the user's registry and proxy, and prints its own errors.
+#[expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 fn npm_ci(project: &Path) -> Result<(), Exit> {
-    let mut command = Command::new(if cfg!(windows) { "npm.cmd" } else { "npm" });
+    let mut command = Command::new("npm");
     command.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
     let started = command.current_dir(project).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
     let mut npm = started.map_err(|error| {
@@ -143,32 +145,9 @@ fn npm_ci(project: &Path) -> Result<(), Exit> {
     )))
 }
 
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let bits =
-            group.iter().fold(0, |bits, &byte| bits << 8 | usize::from(byte)) << (8 * (3 - group.len()));
-        for place in 0..4 {
-            let digit = DIGITS[bits >> (18 - 6 * place) & 63];
-            text.push(if place <= group.len() { char::from(digit) } else { '=' });
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn base64_pads_each_length() {
-        let cases: [(&[u8], &str); 5] =
-            [(b"", ""), (b"q", "cQ=="), (b"qu", "cXU="), (b"qui", "cXVp"), (b"\xfb\xff\xfe\0", "+//+AA==")];
-        for (bytes, text) in cases {
-            assert_eq!(base64(bytes), text);
-        }
-    }
 
     #[test]
     fn the_files_come_before_the_scripts_of_the_page() {
