@@ -112,8 +112,14 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         (CauseKind::Forgotten, "amnesia", why)
     } else {
         let who = if is_own { "another of its requests".to_owned() } else { format!("n{writer}") };
+        let is_stale = seen.is_some_and(|seen| seen.served > victim.served);
+        let read = if is_stale {
+            format!("got the stale value {base}")
+        } else {
+            format!("had read {base} before it")
+        };
         let why = format!(
-            "n{loser}'s change of key {key} to {from} is lost: {who} had read {base} before it, and overwrote it with {to}"
+            "n{loser}'s change of key {key} to {from} is lost: {who} {read}, and overwrote it with {to}"
         );
         (CauseKind::LostUpdate, "lost-update", why)
     };

@@ -200,7 +200,7 @@ impl Outcome {
             );
         }
 
-        for (heading, name) in [("Why it works", "Solution"), ("Limits", "Limits")] {
+        for (heading, name) in [("Why the reference solution works", "Solution"), ("Limits", "Limits")] {
             page::print(&page::section(heading, project.exercise.text().section(name).as_deref()));
         }
         say(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
