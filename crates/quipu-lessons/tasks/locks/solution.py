@@ -64,9 +64,7 @@ async def node(event, cx):
         case "timer":
             for name, counts in cx.state.items():
                 for peer in cx.peers:
-                    cx.send(
-                        peer, {"type": "merge", "counter": name, "counts": counts}
-                    )
+                    cx.send(peer, {"type": "merge", "counter": name, "counts": counts})
             cx.after(200, "tell")
         case "merge":
             counts = cx.state.setdefault(counter, {})
