@@ -1,4 +1,4 @@
-//! Where a wrong reply came from, if no known mistake explains it: the node's memory, a peer or a service.
+//! The source of a wrong reply that no known mistake explains: the node's memory, a peer or a service.
 
 use quipu_sim::Endpoint;
 

@@ -1,4 +1,4 @@
-//! What a node did while a client waited in vain: it retried without end, fell silent, or sent nothing at all.
+//! Causes of a request that hangs: its node retried without end, fell silent, or sent nothing at all.
 
 mod loops;
 mod silence;
