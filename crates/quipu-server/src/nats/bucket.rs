@@ -55,7 +55,7 @@ pub(crate) struct Bucket {
     author: Option<String>,
     loading: Mutex<Option<Object>>,
     saving: Mutex<Option<Upload>>,
-    /// True if this session has found a complete snapshot.
+    /// True if this session has found or written a complete snapshot.
     had_snapshot: Cell<bool>,
     /// The unfinished snapshots, and the time since which they have not changed.
     unfinished: RefCell<(ChunkCounts, Instant)>,
@@ -124,8 +124,12 @@ impl Bucket {
 
     /// Fails if the bucket can lose the snapshot, or has lost it. Removes abandoned snapshots.
     pub(crate) async fn check(&self) -> Result<(), NatsError> {
+        // The listing may be older than a snapshot that this site completes meanwhile.
+        let had_snapshot = self.had_snapshot.get();
         let content = self.content().await?;
-        if self.had_snapshot.replace(content.is_complete) && !content.is_complete {
+        if content.is_complete {
+            self.had_snapshot.set(true);
+        } else if had_snapshot {
             return Err(NatsError::new("the snapshot was removed from NATS"));
         }
         let is_abandoned = {
@@ -149,6 +153,7 @@ impl Bucket {
         if !self.content().await?.is_complete {
             return Ok(None);
         }
+        self.had_snapshot.set(true);
         *self.loading.lock().await = Some(self.traffic.request(self.objects.get(OBJECT), CANNOT_READ).await?);
         self.load_more().await
     }
@@ -208,6 +213,7 @@ impl Bucket {
         });
         let has_all = self.chunks().await?.contains(&(saving.id.clone(), saving.chunks));
         if has_all && self.commit(&meta, saving.replaces).await?.is_some() {
+            self.had_snapshot.set(true);
             return Ok(());
         }
         self.purge(&saving.id, None).await?;
