@@ -22,8 +22,8 @@ fn told(script: &str, patience: Duration) -> String {
     };
     world.request(9, 0, 1, &Request::Add(3), ReplyShape::Add);
     let end = world.now() + patience;
-    // Four messages: `init`, its answer, `add`, and the node's answer.
-    while world.network_stats().all.send_count < 4 && world.process_ids()[0].is_some() && world.now() < end {
+    // Four messages arrive: `init`, its answer, `add`, and the node's answer.
+    while world.network_stats().all.recv_count < 4 && world.process_ids()[0].is_some() && world.now() < end {
         let until = world.now() + Duration::from_millis(20);
         world.run_until(until);
     }
