@@ -4,7 +4,7 @@
 //! and [`watch`] repeats both after each save. [`page`] prints exercises, and [`progress`] records the solved ones.
 
 mod cargo;
-mod child;
+pub(crate) mod child;
 pub(crate) mod judge;
 pub(crate) mod page;
 pub(crate) mod progress;

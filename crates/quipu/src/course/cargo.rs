@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal, stderr};
 use std::path::{Path, PathBuf};
 
+use quipu_harness::world::lockstep::user_cache;
 use serde_json::Value as Json;
 
 use super::project::Project;
@@ -46,8 +47,7 @@ pub(super) fn build(build: &Build) -> Result<PathBuf, String> {
 /// Creates `$XDG_CACHE_HOME/quipu/cargo` or `~/.cache/quipu/cargo`, or else a directory in the project.
 fn directory(project: &Project) -> Result<PathBuf, String> {
     let own = project.path(".quipu/cargo");
-    let given = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = given.or_else(|| Some(env::home_dir()?.join(".cache"))).map(|base| base.join("quipu/cargo"));
+    let cache = user_cache().map(|cache| cache.join("cargo"));
     fs::create_dir_all(project.path(".quipu")).map_err(failed(&own))?;
 
     let directory = cache.filter(|cache| fs::create_dir_all(cache).is_ok()).unwrap_or(own);

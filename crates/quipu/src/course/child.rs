@@ -15,7 +15,7 @@ const POLL: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_secs(2);
 
 /// Runs a command without input, and collects its piped output. Returns `None` if `stop` has ended it.
-pub(super) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<Option<Output>> {
+pub(crate) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<Option<Output>> {
     let child = command.stdin(Stdio::null()).spawn()?;
     let process = Pid::from_child(&child);
     let (sender, ended) = mpsc::channel();

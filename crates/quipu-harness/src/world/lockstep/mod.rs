@@ -37,5 +37,5 @@ mod scheduler;
 
 pub use escape::{Escape, EscapeSlot};
 pub use program::Program;
-pub use runtime::{Runtime, RuntimeError};
+pub use runtime::{Runtime, RuntimeError, user_cache};
 pub use scheduler::start;

@@ -32,6 +32,7 @@ use std::process::{Command, Stdio};
 use std::{env, fmt, fs, io};
 
 use cache::Cache;
+pub use cache::user_cache;
 use detect::Kind;
 
 use crate::world::process::language::Language;

@@ -7,11 +7,13 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command, Stdio};
 use std::time::{Duration, Instant};
-use std::{env, fs, io, thread};
+use std::{fs, io};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quipu_harness::world::lockstep::user_cache;
 use serde_json::json;
 
+use crate::course::child;
 use crate::exit::Exit;
 use crate::terminal::say;
 
@@ -83,9 +85,7 @@ impl Pyodide {
 
 /// Returns the directory of this version, in `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
 fn cache() -> Option<PathBuf> {
-    let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let base = configured.or_else(|| Some(env::home_dir()?.join(".cache")))?;
-    Some(base.join("quipu").join("pyodide").join(VERSION))
+    Some(user_cache()?.join("pyodide").join(VERSION))
 }
 
 /// Installs the package in a project beside `cache`, and moves it there.
@@ -121,24 +121,18 @@ fn write_project(project: &Path) -> io::Result<()> {
 fn npm_ci(project: &Path) -> Result<(), Exit> {
     let mut command = Command::new("npm");
     command.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
-    let started = command.current_dir(project).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-    let mut npm = started.map_err(|error| {
+    command.current_dir(project).stdout(Stdio::null());
+    let deadline = Instant::now() + NPM_TIMEOUT;
+    let ended = child::run(&mut command, &|| Instant::now() >= deadline).map_err(|error| {
         Exit::usage(format!(
             "cannot run npm, which downloads Pyodide: {error}; install Node.js, which includes it"
         ))
     })?;
 
-    let deadline = Instant::now() + NPM_TIMEOUT;
-    let problem = loop {
-        match npm.try_wait().map_err(Exit::crash)? {
-            Some(status) if status.success() => return Ok(()),
-            Some(status) => break status.to_string(),
-            None if Instant::now() < deadline => thread::sleep(Duration::from_millis(50)),
-            None => {
-                npm.kill().and_then(|()| npm.wait()).map_err(Exit::crash)?;
-                break format!("no result within {} seconds", NPM_TIMEOUT.as_secs());
-            }
-        }
+    let problem = match ended {
+        Some(output) if output.status.success() => return Ok(()),
+        Some(output) => output.status.to_string(),
+        None => format!("no result within {} seconds", NPM_TIMEOUT.as_secs()),
     };
     Err(Exit::usage(format!(
         "npm could not download pyodide@{VERSION} ({problem}); connect to the internet, and try again"

@@ -9,15 +9,19 @@ use std::{env, fs, io, process};
 
 use super::RuntimeError;
 
+/// Returns `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
+pub fn user_cache() -> Option<PathBuf> {
+    let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    Some(configured.or_else(|| Some(env::home_dir()?.join(".cache")))?.join("quipu"))
+}
+
 /// The cache directory.
 #[derive(Debug)]
 pub(super) struct Cache(pub(super) Option<PathBuf>);
 
 impl Cache {
-    /// Returns `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
     pub(super) fn of_user() -> Self {
-        let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-        Self(configured.or_else(|| Some(env::home_dir()?.join(".cache"))).map(|base| base.join("quipu")))
+        Self(user_cache())
     }
 
     /// Creates the subdirectory for a key, and returns its path.
