@@ -16,7 +16,7 @@ import { wholeRun } from "./results.js";
 const CONTEXT = 14;
 const MARK = "here it goes wrong";
 
-const isOutcome = (/** @type {Line} */ { text }) => /^(Result|Cause)\b/.test(text);
+const isOutcome = (/** @type {Line} */ { text }) => /^(Result|Cause|Possible cause)\b/.test(text);
 
 /**
  * The story of the run.

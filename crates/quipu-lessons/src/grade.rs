@@ -34,6 +34,7 @@ mod trials;
 mod updates;
 mod verdict;
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 
 use quipu_harness::history::Options;
@@ -92,7 +93,7 @@ pub fn grade(
 
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
-        let stage = Stage::new(subject, &rules.options);
+        let stage = Stage::new(subject, &rules.options, &|_| {});
         let Assessment { unmet, table, .. } = laws_and_trials(&stage, rules).unwrap_or_default();
         (grade.scenes, grade.unmet, grade.table) = (stage.scenes(), unmet, table);
     }
@@ -131,7 +132,9 @@ fn decide(
     if watch(Progress { stage: "requirements", done: 0, total: 0 }).is_break() {
         return Ok(Verdict::Interrupted);
     }
-    let Assessment { unmet, techniques, table, scenes } = assess(subject, rules);
+    let watch = RefCell::new(watch);
+    let on_scene = |done| _ = watch.borrow_mut()(Progress { stage: "requirements", done, total: 0 });
+    let Assessment { unmet, techniques, table, scenes } = on_stage(subject, rules, &on_scene, all_scenes);
     (grade.scenes, grade.table) = (scenes, table);
     let Some(options) = late else {
         return Ok(if unmet.is_empty() { Verdict::Solved { techniques } } else { Verdict::Unmet(unmet) });
@@ -157,19 +160,21 @@ fn unrepeatable() -> Broken {
 
 /// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.
 pub fn assess(subject: &Subject, rules: &Rules) -> Assessment {
-    on_stage(subject, rules, |stage| {
-        let mut assessment = laws_and_trials(stage, rules)?;
-        assessment.unmet.extend(requirements::unmet(stage, rules)?);
-        if assessment.unmet.is_empty() {
-            assessment.techniques = techniques::of(stage);
-        }
-        Ok(assessment)
-    })
+    on_stage(subject, rules, &|_| {}, all_scenes)
 }
 
 /// Checks only the laws and trials of a task. They help a learner also while the test runs fail.
 pub fn examine(subject: &Subject, rules: &Rules) -> Assessment {
-    on_stage(subject, rules, |stage| laws_and_trials(stage, rules))
+    on_stage(subject, rules, &|_| {}, laws_and_trials)
+}
+
+fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
+    let mut assessment = laws_and_trials(stage, rules)?;
+    assessment.unmet.extend(requirements::unmet(stage, rules)?);
+    if assessment.unmet.is_empty() {
+        assessment.techniques = techniques::of(stage);
+    }
+    Ok(assessment)
 }
 
 fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
@@ -181,10 +186,11 @@ fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broke
 fn on_stage(
     subject: &Subject,
     rules: &Rules,
-    check: impl FnOnce(&Stage<'_>) -> Result<Assessment, Broken>,
+    on_scene: &dyn Fn(u64),
+    check: fn(&Stage<'_>, &Rules) -> Result<Assessment, Broken>,
 ) -> Assessment {
-    let stage = Stage::new(subject, &rules.options);
-    let assessment = check(&stage).unwrap_or_else(|error| Assessment {
+    let stage = Stage::new(subject, &rules.options, on_scene);
+    let assessment = check(&stage, rules).unwrap_or_else(|error| Assessment {
         unmet: vec![format!("The code fails in a run that checks the task's requirements: {error}")],
         ..Assessment::default()
     });

@@ -33,17 +33,20 @@ pub(super) struct Stage<'a> {
     subject: &'a Subject,
     pub(super) options: &'a Options,
     scenes: Cell<u64>,
+    /// Is told the number of each scene before it begins.
+    on_scene: &'a dyn Fn(u64),
     /// The recordings that several experiments share.
     pub(super) contention: OnceCell<Result<(Vec<u32>, Recording), Broken>>,
     pub(super) replication: OnceCell<Result<Recording, Broken>>,
 }
 
 impl<'a> Stage<'a> {
-    pub(super) const fn new(subject: &'a Subject, options: &'a Options) -> Self {
+    pub(super) const fn new(subject: &'a Subject, options: &'a Options, on_scene: &'a dyn Fn(u64)) -> Self {
         Self {
             subject,
             options,
             scenes: Cell::new(0),
+            on_scene,
             contention: OnceCell::new(),
             replication: OnceCell::new(),
         }
@@ -73,6 +76,7 @@ impl<'a> Stage<'a> {
         direct: impl FnOnce(&mut Player<'_>) -> T,
     ) -> Result<(T, Recording), Broken> {
         self.scenes.set(self.scenes.get() + 1);
+        (self.on_scene)(self.scenes.get());
         scene::play(self.subject, cluster, |player| {
             if !self.has_stores() {
                 self.cut_stores(player);

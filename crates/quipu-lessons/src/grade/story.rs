@@ -70,9 +70,10 @@ pub(super) fn lines(
         lines.push(Line { at, text: sentence.text, guilty, messages });
     }
     if let Some(cause) = cause {
+        let label = if cause.sure { "Cause" } else { "Possible cause" };
         lines.push(Line {
             at,
-            text: format!("Cause: {}.", cause.sentence),
+            text: format!("{label}: {}.", cause.sentence),
             guilty: false,
             messages: Vec::new(),
         });

@@ -67,6 +67,13 @@ impl Project {
         Ok(Self { directory, exercise, language })
     }
 
+    /// Returns the project that is run through this file, which Quipu has written or built. Its name tells nothing.
+    pub(crate) fn of_entry_point(path: &Path) -> Option<Self> {
+        let parent = path.parent()?;
+        let is_generated = parent.ends_with("runtime") || parent.ends_with(".quipu");
+        Self::find(path).ok().filter(|_| is_generated)
+    }
+
     /// Writes the project with the starter. Changes nothing if one of its files exists.
     pub(crate) fn create(&self) -> Result<(), Exit> {
         self.write(&self.files()?)

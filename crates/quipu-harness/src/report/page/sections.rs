@@ -102,7 +102,8 @@ pub(super) fn story(data: &PageData) -> String {
         write!(
             section,
             "<figure><div class='scroll' tabindex='0' role='group' aria-label='Message diagram'>{picture}</div>\
-             <figcaption>Time runs down. Long spans without messages are shortened and marked. \
+             <figcaption>Time runs down, from the start of the load. Long spans without messages are shortened and marked; \
+             a time with + counts from the last such span. \
              The numbers refer to the sentences. <span class='key'>■ ok</span> <span class='key info'>▨ no answer</span> \
              <span class='key bad'>✗ lost, refused or wrong</span> <span class='key info'>◇ old state</span></figcaption></figure>"
         )

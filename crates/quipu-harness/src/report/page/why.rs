@@ -84,7 +84,8 @@ fn evidence(first: &PageCause) -> String {
             &mut section,
             format_args!(
                 "<figure><div class='scroll' tabindex='0' role='group' aria-label='The messages that show the cause'>{picture}\
-                 </div><figcaption>Only the messages that show the cause. The decisive one is bold.</figcaption></figure>"
+                 </div><figcaption>Only the messages that show the cause. The decisive one is bold. \
+                 Times count from the first message; those with + count from the last break.</figcaption></figure>"
             ),
         );
     }

@@ -16,6 +16,7 @@ use quipu_harness::world::{network_config, seq_kv_model};
 
 use super::run_in_real_time;
 use crate::commands::read_text;
+use crate::course::project::Project;
 use crate::exit::Exit;
 use crate::node_flags::check_serving;
 use crate::test_flags::Stock;
@@ -121,11 +122,14 @@ impl ProgramFlags {
         Launch::new(bin, self.args.clone()).map_err(Exit::usage)
     }
 
-    /// The program's file name and arguments, if there is a program.
+    /// The program's file name and arguments, if there is a program. A project is named by the learner's file.
     pub(crate) fn label(&self) -> Option<String> {
         let bin = self.bin.as_ref()?;
         // A Go package may be given as `.`.
         let full = bin.canonicalize().unwrap_or_default();
+        if let Some(project) = Project::of_entry_point(&full) {
+            return Some(project.language.source_path().to_owned());
+        }
         let name = bin.file_name().or(full.file_name()).unwrap_or(bin.as_os_str());
         let mut words = vec![name.to_string_lossy().into_owned()];
         words.extend(self.args.iter().cloned());
