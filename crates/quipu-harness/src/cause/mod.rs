@@ -52,7 +52,7 @@ use set::of_missing_elements;
 use stale::of_old_answers;
 use story::Sentence;
 use timeline::Timeline;
-use transactions::{of_anomaly, of_dirty_read};
+use transactions::{of_anomaly, of_dirty_read, of_missed_write};
 
 /// Finds the causes of a run that is not valid, the most important first. Returns none for a valid run, if the trace was
 /// not recorded, or if nothing is found. The cost is linear in the trace for each of a few wrong reads.
@@ -119,6 +119,10 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
                 .flatten()
                 .or_else(|| of_anomaly(timeline, blamed()))
                 .or_else(|| of_separate_nodes(timeline, blamed(), "transactions"))
+                .or_else(|| {
+                    let mut examples = checked.reads.iter().flat_map(|check| &check.examples);
+                    examples.find_map(|example| of_missed_write(timeline, example.operation, example.missed?))
+                })
         }
         Workload::Echo
         | Workload::Counters

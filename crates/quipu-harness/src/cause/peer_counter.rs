@@ -22,7 +22,8 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
             Some(cause) if cause.sure => Some(cause),
             guess => totals::find(timeline, *read, value)
                 .or_else(|| lost_decrements(timeline, acceptable, *read, value))
-                .or(guess),
+                .or(guess)
+                .or_else(|| peaks_kept(timeline, *read, value)),
         })
     };
     wrong.iter().take(READS_MAX).find_map(cause).into_iter().collect()
@@ -86,6 +87,45 @@ fn lost_decrements(
         operation: Some(read),
         message: Some(*message),
         told_by: vec![first.request, *message, asked.request, reply],
+        ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
+    })
+}
+
+/// Explains a read that adds up the largest count that each node ever had, with or without its sign.
+fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
+    let history = &timeline.run.history;
+    let mut counts: BTreeMap<u16, Vec<(i128, usize)>> = BTreeMap::new();
+    for (operation, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok()) {
+        let Some(delta) = op.delta() else { continue };
+        let counts = counts.entry(op.node).or_default();
+        counts.push((counts.last().map_or(0, |(count, _)| *count) + i128::from(delta), operation));
+    }
+
+    // Of equal counts, the first one stays.
+    let peak = |counts: &[(i128, usize)], size: fn(i128) -> i128| {
+        counts
+            .iter()
+            .map(|(count, _)| *count)
+            .fold(0, |peak, count| if size(count) > size(peak) { count } else { peak })
+    };
+    let sizes: [fn(i128) -> i128; 2] = [std::convert::identity, i128::abs];
+    let size =
+        sizes.into_iter().find(|size| counts.values().map(|it| peak(it, *size)).sum::<i128>() == value)?;
+    let (node, peak, (last, add)) = counts.iter().find_map(|(node, counts)| {
+        let (peak, last) = (peak(counts, size), *counts.last()?);
+        (peak != last.0).then_some((node, peak, last))
+    })?;
+
+    let sentence = format!(
+        "Older count kept in a merge: the adds of n{node} come to {last}, but the read fits its earlier count of {peak}; \
+         a merge that keeps the larger count cannot tell a newer one from an older one, unless counts only grow"
+    );
+    let asked = timeline.operations[read];
+    let reply = asked.reply.map(|(id, _)| id);
+    Some(Cause {
+        operation: Some(read),
+        message: reply,
+        told_by: [timeline.operations[add].request, asked.request].into_iter().chain(reply).collect(),
         ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
     })
 }

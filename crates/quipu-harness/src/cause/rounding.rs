@@ -52,6 +52,9 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
         (format!("{from} keeps amounts as floating-point numbers, such as {fraction}"), Some(id), true)
     } else if right.unsigned_abs() > EXACT_MAX {
         ("a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(), None, false)
+    } else if timeline.passages.values().any(|it| !it.from.is_client() && !it.to.is_client()) {
+        // Nodes that compute with fractions would have sent some. A match of the value alone is often chance.
+        return None;
     } else {
         let scale = SCALES.into_iter().find(|scale| truncated(history, read, *scale) == value)?;
         (

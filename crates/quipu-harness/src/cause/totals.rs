@@ -36,7 +36,8 @@ struct Replica {
 #[derive(Clone, Debug)]
 struct Loss {
     message: u64,
-    sentence: String,
+    /// What the merge did, in words.
+    facts: String,
     adds: [Option<u64>; 2],
 }
 
@@ -45,11 +46,16 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
     let between_nodes = timeline.passages.iter().filter(|(_, passage)| passage.is_between_nodes());
     let sample = between_nodes.rev().take(SAMPLE).filter_map(|(id, _)| timeline.run.bodies.integers(*id));
     let fields: BTreeSet<String> = sample.flat_map(|(_, numbers)| numbers).map(|(name, _)| name).collect();
-    let loss = fields.iter().take(FIELDS_MAX).find_map(|field| {
-        [Merge::Maximum, Merge::Overwrite].into_iter().find_map(|merge| {
+    let (name, loss) = fields.iter().take(FIELDS_MAX).find_map(|field| {
+        let fits = |merge| {
             let (total, loss) = replay(timeline, read, field, merge)?;
             loss.filter(|_| total == value)
-        })
+        };
+        match (fits(Merge::Maximum), fits(Merge::Overwrite)) {
+            (Some(loss), Some(_)) => Some(("Maximum of totals, or total overwritten", loss)),
+            (Some(loss), None) => Some(("Maximum of totals", loss)),
+            (None, loss) => Some(("Total overwritten", loss?)),
+        }
     })?;
     let asked = timeline.operations[read];
     let told_by = loss.adds.into_iter().chain([asked.reply.map(|(id, _)| id)]).flatten();
@@ -58,7 +64,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         operation: Some(read),
         message: Some(loss.message),
         told_by: told_by.chain([loss.message, asked.request]).collect(),
-        ..Cause::possible(CauseKind::TotalsMerged, "maximum", loss.sentence)
+        ..Cause::possible(CauseKind::TotalsMerged, "maximum", format!("{name}: {}", loss.facts))
     })
 }
 
@@ -89,9 +95,15 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                 let before = mine.total;
                 mine.merge(theirs, merge);
                 if first_loss.is_none() && mine.total != mine.sum() {
-                    let sentence = merge.sentence((to, before), (from, theirs.total), mine.sum());
+                    let facts = format!(
+                        "n{to} had the total {before}, received the total {} from n{from}, and kept {}; the adds behind \
+                         both totals sum to {}",
+                        theirs.total,
+                        mine.total,
+                        mine.sum()
+                    );
                     let adds = [mine.last_add, theirs.last_add];
-                    first_loss = Some(Loss { message: event.id, sentence, adds });
+                    first_loss = Some(Loss { message: event.id, facts, adds });
                 }
             }
             _ => {}
@@ -123,18 +135,5 @@ impl Replica {
     /// The value of a correct counter.
     fn sum(&self) -> i128 {
         self.counts.values().map(|(_, sum)| sum).sum()
-    }
-}
-
-impl Merge {
-    fn sentence(self, (to, mine): (u16, i128), (from, theirs): (u16, i128), sum: i128) -> String {
-        let (name, kept) = match self {
-            Self::Maximum => ("Maximum of totals", mine.max(theirs)),
-            Self::Overwrite => ("Total overwritten", theirs),
-        };
-        format!(
-            "{name}: n{to} had the total {mine}, received the total {theirs} from n{from}, and kept {kept}; the adds \
-             behind both totals sum to {sum}"
-        )
     }
 }

@@ -1,9 +1,12 @@
-//! Transactions that saw an intermediate value or an old state, or that a node refused without undoing them.
+//! Transactions that saw an intermediate value or an old state, that a node refused without undoing them, or that were
+//! not replicated.
 
 use quipu_node::{MicroKind, MicroOperation};
+use quipu_sim::Endpoint;
 
+use super::flow::why;
 use super::stale::stale_read;
-use super::timeline::{Exchange, Timeline};
+use super::timeline::{Exchange, Timeline, quoted};
 use super::{Cause, CauseKind};
 use crate::history::{Action, Outcome};
 use crate::workload::transaction_results;
@@ -75,6 +78,44 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
             .chain(stored.iter().flat_map(Exchange::messages))
             .collect(),
         ..Cause::possible(CauseKind::DirtyRead, "transactions", sentence)
+    })
+}
+
+/// Follows the first message after a write that the final `read` at another node lacks. `None` if the nodes use a store.
+pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize) -> Option<Cause> {
+    let (reader, writing) = (timeline.run.history[read].node, &timeline.run.history[write]);
+    let (asked, written) = (timeline.operations[read], timeline.operations[write]);
+    let (writer, received) = (writing.node, written.received.filter(|_| timeline.exchanges.is_empty())?);
+    let next = timeline.sent_by(writer).find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
+
+    let label = timeline.label(next.map(|(id, _)| id));
+    let (kind, reason) = match next.map(|(_, it)| it.lost.filter(|_| it.received.is_empty())) {
+        None => (CauseKind::NeverTold, format!("n{writer} sent n{reader} no message afterwards")),
+        Some(Some(loss)) => (
+            CauseKind::MessageLost,
+            format!(
+                "its next message to n{reader}, {label}, was lost ({}); send writes again until they are acknowledged",
+                why(loss)
+            ),
+        ),
+        Some(None) => (
+            CauseKind::NeverTold,
+            format!(
+                "its next message to n{reader}, {label}, arrived, but lacked the write or was not applied"
+            ),
+        ),
+    };
+    let sentence = format!(
+        "Write not replicated: n{reader} never applied {} of n{writer}: {reason}",
+        quoted(&writing.action)
+    );
+    let message = next.map(|(id, _)| id);
+    let replies = [written.reply, asked.reply].into_iter().flatten().map(|(id, _)| id);
+    Some(Cause {
+        operation: Some(read),
+        message,
+        told_by: replies.chain([written.request, asked.request]).chain(message).collect(),
+        ..Cause::possible(kind, "gossip", sentence)
     })
 }
 

@@ -33,6 +33,8 @@ pub struct ReadCheck {
 pub struct Violation {
     /// Index of the read in the history.
     pub operation: usize,
+    /// Index of a write that the read should have shown, if the check knows one.
+    pub missed: Option<usize>,
     /// A description for people.
     pub text: String,
 }
@@ -45,11 +47,16 @@ impl ReadCheck {
     }
 
     pub(crate) fn note(&mut self, operation: usize, problem: Option<String>) {
+        self.count(problem.map(|text| Violation { operation, missed: None, text }));
+    }
+
+    /// Counts a read that was checked.
+    pub(crate) fn count(&mut self, violation: Option<Violation>) {
         self.checked += 1;
-        if let Some(text) = problem {
+        if let Some(violation) = violation {
             self.violations += 1;
             if self.examples.len() < EXAMPLES_MAX {
-                self.examples.push(Violation { operation, text });
+                self.examples.push(violation);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Named, NemesisKind, Options, Workload, named};
+use super::{LatencyDistribution, Named, NemesisKind, Options, Workload, named};
 
 /// A challenge of Gossip Glomers. It is stored under its number, such as `3d`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,14 +42,16 @@ named!(Challenge {
     "6c" => Self::ReadCommitted,
 });
 
-/// A test of a counter in rounds of adds and reads, which Maelstrom does not have.
+/// A run of a challenge that Maelstrom does not have. It provokes what the official run finds only by luck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Rounds {
-    /// All nodes restart between adds, without their memory and their files.
+pub enum ExtraRun {
+    /// Counters: all nodes restart between adds, without their memory and their files.
     Restarts,
-    /// One node adds while the others are idle, and then each node is read once.
+    /// Counters: in rounds, one node adds while the others are idle, and then each node is read once.
     StaleReads,
+    /// Transactions: all use one register, and messages overtake each other.
+    DirtyReads,
 }
 
 impl Challenge {
@@ -96,7 +98,7 @@ impl Challenge {
     }
 
     /// The options of the challenge's runs. Challenges 3d, 3e and 6b have two: without partitions, and with them.
-    /// Challenge 4 has the official one, and one for each kind of [`Rounds`].
+    /// Challenges 4 and 6c have the official one, and each [`ExtraRun`] of their workload.
     pub fn runs(self, seed: u64) -> Vec<Options> {
         let load = |workload, node_count: u16, clients_per_node: u32, rate| Options {
             workload,
@@ -136,14 +138,14 @@ impl Challenge {
             }
             Self::Counter => {
                 let counter = |clients_per_node| load(Workload::GCounter, 3, clients_per_node, 100.0);
-                let restarts = Options { time_limit: 0, rounds: Some(Rounds::Restarts), ..counter(1) };
+                let restarts = Options { time_limit: 0, extra_run: Some(ExtraRun::Restarts), ..counter(1) };
                 // The network is slow during the load, so that requests overlap, and fast again for the rounds.
                 let stale_reads = Options {
                     time_limit: 2,
                     latency: 1,
                     nemesis: vec![NemesisKind::Slow],
                     nemesis_interval: 86_400.0,
-                    rounds: Some(Rounds::StaleReads),
+                    extra_run: Some(ExtraRun::StaleReads),
                     ..counter(2)
                 };
                 vec![partitioned(counter(1)), restarts, stale_reads]
@@ -155,7 +157,21 @@ impl Challenge {
                 let options = transactions(2, "read-uncommitted");
                 vec![options.clone(), available(partitioned(options))]
             }
-            Self::ReadCommitted => vec![available(partitioned(transactions(2, "read-committed")))],
+            Self::ReadCommitted => {
+                let options = transactions(2, "read-committed");
+                // Without probes of replication, the run needs no quiet time.
+                let dirty_reads = Options {
+                    time_limit: 10,
+                    rate: 100.0,
+                    key_count: 1,
+                    latency: 10,
+                    latency_dist: LatencyDistribution::Exponential,
+                    thorough: false,
+                    extra_run: Some(ExtraRun::DirtyReads),
+                    ..options.clone()
+                };
+                vec![available(partitioned(options)), dirty_reads]
+            }
         }
     }
 }

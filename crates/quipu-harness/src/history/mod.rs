@@ -16,7 +16,7 @@ mod workload;
 
 pub use action::Action;
 pub use bodies::Bodies;
-pub use challenge::{Challenge, Rounds};
+pub use challenge::{Challenge, ExtraRun};
 pub use mistake::{LastWords, Mistake, MistakeKind};
 pub(crate) use operation::INTERRUPTED;
 pub use operation::{

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{Challenge, ConsistencyModels, Rounds, TimedFault, Topology, Workload};
+use super::{Challenge, ConsistencyModels, ExtraRun, TimedFault, Topology, Workload};
 
 /// The parameters of a test. [`Options::validate`] reports options that cannot work before anything runs.
 ///
@@ -89,9 +89,9 @@ pub struct Options {
     /// True if a partition splits the cluster for the last quarter of the load, so that no later write repairs a loss.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_partitioned: bool,
-    /// Counters: the rounds that follow the load, in place of the quiet time and the final reads.
+    /// The kind of a challenge's run, unless it is an official one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rounds: Option<Rounds>,
+    pub extra_run: Option<ExtraRun>,
     /// The challenge whose goals count in the verdict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub challenge: Option<Challenge>,
@@ -133,7 +133,7 @@ impl Default for Options {
             delivery: Delivery::ExactlyOnce,
             thorough: false,
             ends_partitioned: false,
-            rounds: None,
+            extra_run: None,
             challenge: None,
         }
     }
@@ -201,7 +201,8 @@ impl Options {
         check((0.0..=1.0).contains(&self.read_share), "read-share", "must be from 0 to 1")?;
         check(self.idle_nodes < self.node_count, "idle-nodes", "must be less than the number of nodes")?;
         let is_counter = matches!(self.workload, Workload::GCounter | Workload::PnCounter);
-        check(is_counter || self.rounds.is_none(), "workload", "must be a counter in a run with rounds")?;
+        let has_rounds = matches!(self.extra_run, Some(ExtraRun::Restarts | ExtraRun::StaleReads));
+        check(is_counter || !has_rounds, "workload", "must be a counter in a run with rounds")?;
         let is_share = |share: Option<f64>| share.is_none_or(|share| (0.0..=1.0).contains(&share));
         let share = "must be `total` or a number from 0 to 1";
         check(is_share(self.availability), "availability", share)?;
@@ -211,9 +212,10 @@ impl Options {
     /// The title of a run of a challenge: `Challenge 4: Grow-only counter, with restarts`.
     pub fn run_title(&self) -> Option<String> {
         let challenge = self.challenge?;
-        let variant = match self.rounds {
-            Some(Rounds::Restarts) => ", with restarts",
-            Some(Rounds::StaleReads) => ", with overlapping requests and stale reads",
+        let variant = match self.extra_run {
+            Some(ExtraRun::Restarts) => ", with restarts",
+            Some(ExtraRun::StaleReads) => ", with overlapping requests and stale reads",
+            Some(ExtraRun::DirtyReads) => ", with one register and reordered messages",
             None if challenge.runs(0).len() == 1 => "",
             None if self.nemesis.contains(&NemesisKind::Partition) => ", with partitions",
             None => ", without partitions",

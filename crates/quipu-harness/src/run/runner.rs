@@ -54,8 +54,7 @@ pub fn run(
     }
     runner.load();
     runner.recover(matches!(plan, Plan::Random));
-    if let Some(rounds) = options.rounds.filter(|_| !matches!(plan, Plan::Script(_))) {
-        runner.rounds(rounds, &mut rng);
+    if !matches!(plan, Plan::Script(_)) && runner.rounds(&mut rng) {
         return Ok(runner.end());
     }
     let probes = runner.plan_probes(&final_reads);

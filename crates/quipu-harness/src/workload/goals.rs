@@ -8,7 +8,7 @@ use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
 use super::transactions::{ABSENT_REGISTERS, REPLICATION, WRITE_CYCLES};
 use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Goal, Validity};
-use crate::history::{Challenge, Options, Run, Workload};
+use crate::history::{Challenge, ExtraRun, Options, Run, Workload};
 use crate::statistics::quantile;
 use crate::words::counted;
 
@@ -20,7 +20,12 @@ const FEW_SECONDS_MS: u64 = 5000;
 pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
     let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else { return };
     let meter = Meter { options, run, checked };
-    let mut goals = options.rounds.map_or_else(|| meter.of_maelstrom(), |rounds| meter.of_rounds(rounds));
+    let mut goals = match options.extra_run {
+        None => meter.of_maelstrom(),
+        Some(ExtraRun::Restarts) => vec![meter.stateless()],
+        Some(ExtraRun::StaleReads) => meter.fresh(),
+        Some(ExtraRun::DirtyReads) => vec![meter.committed_reads()],
+    };
     goals.extend(meter.of_workload());
     goals.extend(meter.of_challenge(challenge));
     checked.require(goals);
@@ -88,7 +93,9 @@ impl Meter<'_> {
         goals.extend(match self.options.workload {
             _ if self.options.node_count == 1 => None,
             Workload::Kafka => Some(self.adopt(COMMITS_SHARED, "committed offsets reach all nodes")),
-            Workload::TxnRwRegister => Some(self.adopt(REPLICATION, "writes reach all nodes")),
+            Workload::TxnRwRegister if self.options.extra_run.is_none() => {
+                Some(self.adopt(REPLICATION, "writes reach all nodes"))
+            }
             _ => None,
         });
         goals
@@ -151,6 +158,17 @@ impl Meter<'_> {
         let check = self.checked.reads.iter().find(|check| check.name == name);
         let violations = check.map_or(0, |check| check.violations);
         Goal::new(name, demand, counted(violations, noun), Some(Validity::of(violations == 0)))
+    }
+
+    fn committed_reads(&self) -> Goal {
+        let finding = self.checked.workload();
+        let demand = "reads stay committed when messages are reordered";
+        Goal::new(
+            "committed-reads",
+            demand,
+            counted(finding.kinds.len(), "violation"),
+            Some(finding.validity),
+        )
     }
 
     fn write_cycles(&self) -> Goal {

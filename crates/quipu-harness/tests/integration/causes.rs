@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+use std::cmp::max_by_key;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
@@ -85,9 +86,8 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
     all_are(&scripted(read_add_write), &small, CauseKind::LostUpdate, "lost-update");
 }
 
-/// Gossips its own count, and merges by the maximum.
-#[derive(Default)]
-struct Maximum(BTreeMap<NodeId, i128>);
+/// Gossips its own count, and merges by the maximum of a size.
+struct Maximum(BTreeMap<NodeId, i128>, fn(&i128) -> i128);
 
 impl Node for Maximum {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
@@ -104,7 +104,7 @@ impl Node for Maximum {
             Event::Request { from, .. } => cx.reply(from, Reply::Counter(self.0.values().sum())),
             Event::Peer { from, message: PeerMessage::Custom { content } } => {
                 let known = self.0.entry(from).or_default();
-                *known = content.as_list().unwrap()[0].as_int().unwrap().max(*known);
+                *known = max_by_key(content.as_list().unwrap()[0].as_int().unwrap(), *known, self.1);
             }
             _ => {}
         }
@@ -113,10 +113,22 @@ impl Node for Maximum {
 
 #[test]
 fn a_decrement_that_a_maximum_discards_is_named() {
-    let make: MakeNode = Arc::new(|| Box::new(Maximum::default()));
+    let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| *count)));
     let options = Options { workload: Workload::PnCounter, max_operations: Some(1), ..counter() };
     let found = all_are(&make, &options, CauseKind::TotalsMerged, "pn-counter");
     assert!(found[0].sentence.starts_with("Decrement lost in a merge: "), "{found:?}");
+}
+
+#[test]
+fn a_merge_by_the_absolute_value_is_named_and_is_no_rounding_error() {
+    let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| count.abs())));
+    let options = Options { workload: Workload::PnCounter, max_operations: Some(20), ..counter() };
+    let found = causes(&make, &options).concat();
+    assert!(found.iter().all(|cause| cause.kind != CauseKind::Rounding), "{found:?}");
+    assert!(
+        found.iter().any(|cause| cause.sentence.starts_with("Older count kept in a merge: ")),
+        "{found:?}"
+    );
 }
 
 #[test]

@@ -235,10 +235,10 @@ impl ChallengeCommand {
             run.concurrency =
                 run.concurrency.max(Concurrency::by_default(self.strict).workers(run.node_count));
             run.topology = self.topology.unwrap_or(run.topology);
-            run.seq_kv = self.seq_kv.filter(|_| run.rounds.is_none()).unwrap_or(run.seq_kv);
+            run.seq_kv = self.seq_kv.filter(|_| run.extra_run.is_none()).unwrap_or(run.seq_kv);
         }
         // The limits of 3d and 3e apply to their first run, which has no faults.
-        if let Some(last) = runs.iter_mut().rfind(|run| run.rounds.is_none()) {
+        if let Some(last) = runs.iter_mut().rfind(|run| run.extra_run.is_none()) {
             for kind in &self.nemesis {
                 last.nemesis.extend((!last.nemesis.contains(kind)).then_some(*kind));
             }

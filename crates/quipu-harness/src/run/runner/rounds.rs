@@ -12,7 +12,7 @@ use quipu_node::Rng;
 use quipu_sim::Fault;
 
 use super::Runner;
-use crate::history::{Action, Operation, Phase, Rounds};
+use crate::history::{Action, ExtraRun, Operation, Phase};
 use crate::workload::acceptable_sums;
 
 /// The number of times that all nodes are restarted.
@@ -43,15 +43,17 @@ const BURST: u32 = 4;
 type Reading = Range<usize>;
 
 impl Runner<'_> {
-    /// Does the rounds, and makes their last reading the final reads.
-    pub(super) fn rounds(&mut self, rounds: Rounds, rng: &mut Rng) {
-        let last = match rounds {
-            Rounds::Restarts => self.restart_rounds(rng),
-            Rounds::StaleReads => self.stale_rounds(rng),
+    /// Does the rounds, and makes their last reading the final reads. Returns false if the run has no rounds.
+    pub(super) fn rounds(&mut self, rng: &mut Rng) -> bool {
+        let last = match self.options.extra_run {
+            Some(ExtraRun::Restarts) => self.restart_rounds(rng),
+            Some(ExtraRun::StaleReads) => self.stale_rounds(rng),
+            Some(ExtraRun::DirtyReads) | None => return false,
         };
         if !self.interrupted {
             self.history[last].iter_mut().for_each(|read| read.is_final = true);
         }
+        true
     }
 
     /// Restarts all nodes between adds. The adds after a restart expose a node that overwrites the store from memory.

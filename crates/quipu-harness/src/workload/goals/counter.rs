@@ -5,7 +5,7 @@ use quipu_sim::{Endpoint, Fault};
 
 use super::Meter;
 use crate::check::{Goal, Validity};
-use crate::history::{Operation, Rounds};
+use crate::history::Operation;
 use crate::words::counted;
 
 impl Meter<'_> {
@@ -23,16 +23,8 @@ impl Meter<'_> {
         let goal =
             Goal::new("seq-kv-requests", "seq-kv is the only store", measured.join(", "), Some(validity));
         let goal = Goal { value: Some(own as f64), ..goal };
-        let is_new = self.options.rounds.is_none() || validity == Validity::Invalid;
+        let is_new = self.options.extra_run.is_none() || validity == Validity::Invalid;
         (is_new && !self.run.trace.is_empty()).then_some(goal)
-    }
-
-    /// The goals of the rounds. They end at the first failure, so the final reads belong to the last goal.
-    pub(super) fn of_rounds(&self, rounds: Rounds) -> Vec<Goal> {
-        match rounds {
-            Rounds::Restarts => vec![self.stateless()],
-            Rounds::StaleReads => self.fresh(),
-        }
     }
 
     /// The number of wrong final reads, in words.
@@ -43,7 +35,7 @@ impl Meter<'_> {
         }
     }
 
-    fn stateless(&self) -> Goal {
+    pub(super) fn stateless(&self) -> Goal {
         let restarts = self.run.faults.iter().filter(|(_, fault)| matches!(fault, Fault::Restart(_))).count();
         if restarts == 0 {
             return self.by_final_reads("workload", "reads show the sum of the adds", "before any restart");
@@ -52,7 +44,8 @@ impl Meter<'_> {
         self.by_final_reads("stateless", "nodes are stateless: a restart loses no add", &when)
     }
 
-    fn fresh(&self) -> Vec<Goal> {
+    /// The rounds end at the first failure, so the final reads belong to the last goal.
+    pub(super) fn fresh(&self) -> Vec<Goal> {
         const OVERLAP: (&str, &str) = ("overlapping-requests", "overlapping adds each count once");
         // The slow network ends after the load.
         let load_ends = self.run.faults.last().map_or(self.run.began, |(at, _)| *at);

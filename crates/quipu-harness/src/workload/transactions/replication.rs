@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::{number, results};
-use crate::check::reads::{ANSWERS_MIN, REPLICATION_LAG};
+use crate::check::reads::{ANSWERS_MIN, REPLICATION_LAG, Violation};
 use crate::check::{Lives, ReadCheck};
 use crate::history::{Action, Operation};
 use crate::workload::probe_keys;
@@ -36,7 +36,7 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
     let mut check = ReadCheck::new(REPLICATION);
     let chances: Vec<_> = reads.iter().filter(|read| writes.could_be_foreign(lives, read)).collect();
     if let Some(first) = chances.first().filter(|_| chances.len() >= ANSWERS_MIN as usize) {
-        let is_foreign = |read: &Read<'_>| writes.shown(read).any(|(_, writer)| writer.node != read.op.node);
+        let is_foreign = |read: &Read<'_>| writes.shown(read).any(|write| write.op.node != read.op.node);
         let text = || format!("no node saw another's write, although {} reads followed one", chances.len());
         check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
     }
@@ -46,7 +46,7 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
     }
     for reads in finals.values().filter(|reads| reads.len() > 1) {
         for read in reads {
-            check.note(read.index, reads.iter().find_map(|other| writes.missed(read, other)));
+            check.count(reads.iter().find_map(|other| writes.missed(read, other)));
         }
     }
     (check.checked > 0).then_some(check)
@@ -74,54 +74,64 @@ impl<'a> Read<'a> {
     }
 }
 
-/// The values that were written to each key during the load, with their transactions.
-struct Writes<'a>(BTreeMap<u64, Vec<(&'a Value, &'a Operation)>>);
+/// A write in a transaction of the load.
+#[derive(Clone, Copy)]
+struct Write<'a> {
+    /// The index of the transaction in the history.
+    index: usize,
+    op: &'a Operation,
+    value: &'a Value,
+}
+
+/// The writes to each key.
+struct Writes<'a>(BTreeMap<u64, Vec<Write<'a>>>);
 
 impl<'a> Writes<'a> {
     fn of(history: &'a [Operation]) -> Self {
         let mut writes: BTreeMap<u64, Vec<_>> = BTreeMap::new();
-        for op in history.iter().filter(|op| !op.is_final) {
+        for (index, op) in history.iter().enumerate().filter(|(_, op)| !op.is_final) {
             let Action::Transact(asked) = &op.action else { continue };
             for write in asked.iter().filter(|operation| operation.kind != MicroKind::Read) {
                 if let Some(key) = number(&write.key) {
-                    writes.entry(key).or_default().push((&write.value, op));
+                    writes.entry(key).or_default().push(Write { index, op, value: &write.value });
                 }
             }
         }
         Self(writes)
     }
 
-    fn to(&self, key: u64) -> impl Iterator<Item = (&'a Value, &'a Operation)> {
+    fn to(&self, key: u64) -> impl Iterator<Item = Write<'a>> {
         self.0.get(&key).into_iter().flatten().copied()
     }
 
     /// The writes that a read shows.
-    fn shown(&self, read: &Read<'_>) -> impl Iterator<Item = (&'a Value, &'a Operation)> {
-        self.to(read.key).filter(|(value, _)| read.values().contains(value))
+    fn shown(&self, read: &Read<'_>) -> impl Iterator<Item = Write<'a>> {
+        self.to(read.key).filter(|write| read.values().contains(write.value))
     }
 
     /// True if the last write before a read was at another node, and the network has been intact for a while.
     fn could_be_foreign(&self, lives: &Lives, read: &Read<'_>) -> bool {
         let at = read.op.invoked;
-        let last = self.to(read.key).filter(|(_, op)| op.is_ok() && op.completed < at).last();
-        last.is_some_and(|(_, writer)| writer.node != read.op.node)
+        let last = self.to(read.key).filter(|write| write.op.is_ok() && write.op.completed < at).last();
+        last.is_some_and(|write| write.op.node != read.op.node)
             && lives.connected_since(at) + REPLICATION_LAG < at
     }
 
-    /// Describes a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
-    fn missed(&self, read: &Read<'_>, other: &Read<'_>) -> Option<String> {
+    /// Finds a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
+    fn missed(&self, read: &Read<'_>, other: &Read<'_>) -> Option<Violation> {
         let node = read.op.node;
         // A register hides earlier writes. Only a value that the node itself wrote earlier proves that a write is missing.
         let may_hide = |writer: &Operation| {
             read.value.as_list().is_none()
-                && self.shown(read).any(|(_, shown)| shown.node != node || shown.completed >= writer.invoked)
+                && self.shown(read).any(|shown| shown.op.node != node || shown.op.completed >= writer.invoked)
         };
-        let (value, writer) = self.shown(other).find(|(value, writer)| {
-            writer.is_ok() && writer.node != node && !read.values().contains(value) && !may_hide(writer)
+        let write = self.shown(other).find(|Write { op, value, .. }| {
+            op.is_ok() && op.node != node && !read.values().contains(value) && !may_hide(op)
         })?;
-        Some(format!(
-            "after the quiet time, n{node} still reads {} from key {}: n{}'s write of {value} has not reached it",
-            read.value, read.key, writer.node
-        ))
+        let text = format!(
+            "after the quiet time, n{node} still reads {} from key {}: n{}'s write of {} has not reached it",
+            read.value, read.key, write.op.node, write.value
+        );
+        Some(Violation { operation: read.index, missed: Some(write.index), text })
     }
 }

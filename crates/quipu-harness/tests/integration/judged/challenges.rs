@@ -90,12 +90,12 @@ fn every_node_must_answer_its_final_read() {
     let tired = answering(NodeKind::Gossip, |(), cx, reply| {
         (cx.now().as_secs_f64() < 10.0 || cx.me().as_str() != "n1").then_some(reply)
     });
-    assert!(missed("4", &tired).contains(&"final-reads-present"));
+    assert_eq!(missed("4", &tired), ["final-reads-present", "seq-kv-requests"]);
 }
 
 /// The goals that a node does not meet in the two runs of challenge 4 that Maelstrom lacks.
 fn unmet_in_rounds(make: &MakeNode, seed: u64) -> Vec<&'static str> {
-    let runs = Challenge::Counter.runs(seed).into_iter().filter(|options| options.rounds.is_some());
+    let runs = Challenge::Counter.runs(seed).into_iter().filter(|options| options.extra_run.is_some());
     let judged =
         runs.map(|options| simulate(&options, &Plan::Random, world_seed(seed), make, true).expect("a run"));
     let goals = judged.flat_map(|(_, checked)| checked.goals);

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_harness::history::{NemesisKind, Options, Workload};
+use quipu_harness::check::{CauseKind, Validity};
+use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, Workload};
+use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value};
@@ -25,6 +27,72 @@ fn nodes_with_lists_get_their_verdicts() {
 #[test]
 fn nodes_with_registers_get_their_verdicts() {
     judge(Workload::TxnRwRegister, &registers().into_iter().chain(replication()).collect::<Vec<_>>());
+}
+
+#[test]
+fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
+    for seed in 0..50 {
+        let options = Challenge::ReadCommitted.runs(seed).pop().expect("the extra run");
+        let judged =
+            |make| simulate(&options, &Plan::Random, world_seed(seed), &make, true).expect("a run").1;
+        let causes = judged(node(|registers, cx, event| versioned(registers, cx, event, 1))).causes;
+        assert_eq!(causes.first().map(|cause| cause.kind), Some(CauseKind::DirtyRead), "seed {seed}");
+
+        let whole = judged(node(|registers, cx, event| versioned(registers, cx, event, usize::MAX)));
+        assert_eq!(whole.verdict, Validity::Valid, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_write_that_is_not_replicated_is_followed_to_its_message() {
+    let options = Options { time_limit: 2, ..Challenge::ReadCommitted.runs(1).swap_remove(0) };
+    let cause = |make| {
+        let (_, checked) = simulate(&options, &Plan::Random, world_seed(1), &make, true).expect("a run");
+        checked.causes[0].sentence.clone()
+    };
+    let lost = cause(node(|registers, cx, event| versioned(registers, cx, event, usize::MAX)));
+    assert!(lost.starts_with("Write not replicated: ") && lost.contains("cut off by a partition"), "{lost}");
+    let silent = cause(node(by_itself));
+    assert!(silent.ends_with("no message afterwards"), "{silent}");
+}
+
+/// Registers in which the write with the highest Lamport timestamp wins.
+#[derive(Default)]
+struct Registers {
+    database: Database,
+    versions: BTreeMap<Value, i128>,
+    clock: i128,
+}
+
+/// Sends the writes of each transaction to the other of two nodes, in messages of at most `batch` writes.
+fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: usize) {
+    let Registers { database, versions, clock } = registers;
+    match &event {
+        Event::Request { request: Request::Transact(operations), .. } => {
+            *clock = (*clock / 2 + 1) * 2 + i128::from(cx.me().as_str() == "n1");
+            let writes: Vec<_> =
+                operations.iter().filter(|it| it.kind == MicroKind::Write).cloned().collect();
+            versions.extend(writes.iter().map(|write| (write.key.clone(), *clock)));
+            for writes in writes.chunks(batch) {
+                let content = Value::List([Value::Int(*clock), MicroOperation::to_value(writes)].into());
+                cx.send(&every_peer(cx)[0], PeerMessage::Custom { content });
+            }
+        }
+        Event::Peer { message: PeerMessage::Custom { content }, .. } => {
+            let Some([Value::Int(version), writes]) = content.as_list() else { return };
+            *clock = (*clock).max(*version);
+            for write in MicroOperation::from_value(writes).iter().flat_map(|writes| &**writes) {
+                let known = versions.entry(write.key.clone()).or_default();
+                // The values of a key grow, so the highest one of a transaction is its last.
+                if (*version, Some(&write.value)) > (*known, database.get(&write.key)) {
+                    *known = *version;
+                    execute(database, write);
+                }
+            }
+        }
+        _ => {}
+    }
+    by_itself(database, cx, event);
 }
 
 /// Executes one operation on the node's own data.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quipu_harness::check::{Goal, Validity};
-use quipu_harness::history::{Challenge, Options, Rounds};
+use quipu_harness::history::{Challenge, ExtraRun, Options};
 use quipu_harness::report::results;
 use serde_json::{Value as Json, json};
 
@@ -53,10 +53,10 @@ impl Attempt<'_> {
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
         let mut outcome =
             Outcome { code: 0, error: None, maelstrom: None, unmet: Vec::new(), results: Vec::new() };
-        let (mut worst, mut counts_wrong) = (Validity::Valid, false);
+        let (mut worst, mut is_wrong) = (Validity::Valid, false);
         for (index, options) in self.runs.iter().enumerate() {
-            // Rounds would show the same failure again, under a misleading name.
-            if options.rounds.is_some() && counts_wrong {
+            // An extra run would show the same failure again, under a misleading name.
+            if options.extra_run.is_some() && is_wrong {
                 break;
             }
             let repeat = if index == 0 { repeat } else { Repeat::Once };
@@ -70,7 +70,7 @@ impl Attempt<'_> {
                 return Outcome { code, ..outcome };
             }
             worst = worst.max(checked.verdict);
-            counts_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
+            is_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
         Outcome { code: worst.exit_code(), ..outcome }
     }
@@ -110,7 +110,7 @@ impl Attempt<'_> {
         match output {
             Output::Summary => {
                 say(format!("{}{}", if index > 0 { "\n" } else { "" }, Paint::of_stdout().bold(&heading)));
-                options.rounds.map(description).into_iter().for_each(say);
+                options.extra_run.map(description).into_iter().for_each(say);
                 say("");
             }
             Output::Files => complain(heading),
@@ -129,15 +129,16 @@ impl Attempt<'_> {
     /// finds it.
     fn directory(&self, out: Option<&Path>, index: usize) -> PathBuf {
         let options = &self.runs[index];
-        let variant = match options.rounds {
-            Some(Rounds::Restarts) => "restarts",
-            Some(Rounds::StaleReads) => "stale-reads",
+        let variant = match options.extra_run {
+            Some(ExtraRun::Restarts) => "restarts",
+            Some(ExtraRun::StaleReads) => "stale-reads",
+            Some(ExtraRun::DirtyReads) => "dirty-reads",
             None if index > 0 => "partition",
             None => "",
         };
-        let official = self.runs.iter().filter(|run| run.rounds.is_none()).count();
+        let official = self.runs.iter().filter(|run| run.extra_run.is_none()).count();
         match out {
-            Some(out) if options.rounds.is_some() => out.join(variant),
+            Some(out) if options.extra_run.is_some() => out.join(variant),
             Some(out) if official == 1 => out.to_owned(),
             Some(out) => out.join((index + 1).to_string()),
             None => place(None, options, &format!("challenge {} {variant} {}", self.challenge, self.label())),
@@ -176,7 +177,7 @@ impl Outcome {
     /// Adds a finished run.
     fn note(&mut self, options: &Options, tested: &Tested) {
         let Tested { labels, run, checked, folder, .. } = tested;
-        if options.rounds.is_none() {
+        if options.extra_run.is_none() {
             self.maelstrom = self.maelstrom.max(Some(checked.maelstrom));
         }
         for goal in checked.goals.iter().filter(|goal| goal.validity > Some(Validity::Valid)) {
@@ -209,13 +210,16 @@ pub(super) const fn result_word(code: u8) -> &'static str {
 }
 
 /// Describes a run that Maelstrom does not have.
-const fn description(rounds: Rounds) -> &'static str {
-    match rounds {
-        Rounds::Restarts => {
+const fn description(run: ExtraRun) -> &'static str {
+    match run {
+        ExtraRun::Restarts => {
             "Between adds, all nodes are killed. They start with empty directories, and receive `init` again."
         }
-        Rounds::StaleReads => {
+        ExtraRun::StaleReads => {
             "Two clients use each node at once. Then, in rounds, one node adds and each node is read once."
+        }
+        ExtraRun::DirtyReads => {
+            "Transactions often write the same register twice, and messages overtake each other."
         }
     }
 }
@@ -233,6 +237,7 @@ fn advice(goal: &str) -> Option<&'static str> {
         "fresh-reads" => {
             "seq-kv may return an old value at any time, until the node changes something in the store."
         }
+        "committed-reads" => "Send all writes of a transaction in one message, and apply them in one step.",
         _ => return None,
     })
 }
