@@ -68,7 +68,8 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
 #[test]
 fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let test = |command: &str| {
-        let load = "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
+        let load =
+            "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
         let words: Vec<_> = load.split(' ').chain(["--faults", "3:kill:n0", "--start", command]).collect();
         crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &Folder::new().0)
     };
