@@ -44,6 +44,30 @@ pub(super) enum ReplyMode {
     Off,
 }
 
+/// The use that a client has made of its connection.
+///
+/// `StackExchange.Redis` accepts only a Sentinel whose `INFO` says so, and only a master whose `INFO` does not. It calls
+/// `SENTINEL` on both connections, but `CLIENT` and `CONFIG` only on that to the master.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Unknown,
+    /// The client has called `SENTINEL`, and nothing but the commands of [`Purpose::after`].
+    Discovery,
+    Data,
+}
+
+impl Purpose {
+    fn after(self, command: &CommandSpec) -> Self {
+        match command.name {
+            _ if self == Self::Data => Self::Data,
+            "auth" | "hello" | "info" | "ping" | "role" | "subscribe" | "psubscribe" | "unsubscribe"
+            | "punsubscribe" => self,
+            name if name.starts_with("sentinel") => Self::Discovery,
+            _ => Self::Data,
+        }
+    }
+}
+
 /// The request of a blocked client.
 struct HomeRequest {
     range: u16,
@@ -82,6 +106,7 @@ pub(crate) struct Session {
     gets_messages: bool,
     /// True after `PSYNC`, which only replicas call.
     is_replica: bool,
+    purpose: Purpose,
     /// The last command, if it was one of the store, and its name as the client wrote it.
     last: Option<&'static CommandSpec>,
     spelling: Vec<u8>,
@@ -108,6 +133,7 @@ impl Session {
             reads_here: false,
             gets_messages: true,
             is_replica: false,
+            purpose: Purpose::Unknown,
             last: None,
             spelling: Vec::new(),
         }
@@ -214,6 +240,11 @@ impl Session {
         self.is_replica
     }
 
+    /// Returns true if the client has used this server only as a Sentinel.
+    pub(super) const fn is_for_discovery(&self) -> bool {
+        matches!(self.purpose, Purpose::Discovery)
+    }
+
     /// Ends the connection after the reply to the running command.
     pub(super) fn quit(&mut self) {
         self.stop = Some(Stop::Close);
@@ -305,6 +336,7 @@ impl Session {
         }
         let command = commands::find(args);
         self.client.set_command(command.map_or("NULL", |command| command.name));
+        self.purpose = command.map_or(self.purpose, |command| self.purpose.after(command));
         // A command with subcommands may have another one next time.
         self.last =
             command.filter(|command| command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND));

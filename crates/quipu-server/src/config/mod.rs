@@ -326,6 +326,8 @@ pub(crate) struct Tunables {
     pub(crate) script_timeout: u64,
     /// `sentinel-master-name`: the name under which clients of Redis Sentinel ask for this cluster.
     pub(crate) master_name: String,
+    /// `sentinel-replica-role`: true if `ROLE` reports a replica at a site that names another one as the master.
+    pub(crate) has_replica_role: bool,
     /// The values of settings that have no effect on this server.
     pub(crate) ignored: BTreeMap<String, String>,
     /// The names of the settings that clients have changed.
@@ -345,6 +347,7 @@ impl Default for Tunables {
             max_bulk: 512 << 20,
             script_timeout: 5000,
             master_name: "mymaster".to_owned(),
+            has_replica_role: false,
             ignored: BTreeMap::new(),
             changed: BTreeSet::new(),
         }

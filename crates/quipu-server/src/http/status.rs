@@ -3,11 +3,13 @@
 use axum::body::Body;
 use axum::http::Method;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::endpoint::{Answer, Endpoint, HttpCall, Json, Nothing};
 use super::problem::Problem;
-use crate::status::{home_problems, prometheus, shared_log_problem, unreadiness};
+use crate::server::Server;
+use crate::status::readiness::unreadiness;
+use crate::status::{home_problems, prometheus, shared_log_problem};
 
 /// The state of the server.
 #[derive(Serialize, JsonSchema)]
@@ -16,6 +18,20 @@ pub(super) struct State {
     /// Problems that do not affect local reads and writes, such as an unreachable home.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+}
+
+/// The conditions of a readiness check.
+#[derive(Deserialize, JsonSchema)]
+struct ReadyQuery {
+    needs: Option<ReadyNeed>,
+}
+
+/// A further condition of readiness.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum ReadyNeed {
+    /// The home must be available, although local commands work without it.
+    Home,
 }
 
 /// The metrics as Prometheus reads them.
@@ -32,7 +48,8 @@ impl Answer for Metrics {
 
 /// The endpoints that an address for metrics has, too.
 pub(super) fn endpoints() -> [Endpoint; 3] {
-    const READY: &str = "Readiness check: the server has loaded its data and can write its write-ahead log.";
+    const READY: &str =
+        "Readiness check: the server has current data, can write its log, and serves some keys.";
     [
         Endpoint::new(Method::GET, "/health", "Liveness check.", health),
         Endpoint::new(Method::GET, "/ready", READY, ready),
@@ -45,8 +62,12 @@ async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
     Ok(Json(State { status: "alive", warnings: Vec::new() }))
 }
 
-async fn ready(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
-    if let Some(error) = call.caller.ask(|server| unreadiness(server)).await {
+async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem> {
+    let check: fn(&mut Server) -> _ = match query.needs {
+        Some(ReadyNeed::Home) => |server| unreadiness(server, true),
+        None => |server| unreadiness(server, false),
+    };
+    if let Some(error) = call.caller.ask(check).await {
         return Err(Problem::of_reply(&error));
     }
     let warnings = call

@@ -1,19 +1,17 @@
 //! The site that this server names as the master to clients of Redis Sentinel.
 //!
 //! It is the home, or the leader of an elected one, because such programs expect all clients at one server.
-//! Each site chooses on its own. A stale or differing choice is harmless: every site accepts every command.
+//! Each site chooses on its own. One that is cut off names none, so that clients ask the others.
 
 use std::net::{IpAddr, SocketAddr};
 
-use quipu_crdt::NodeName;
-use quipu_site::SWITCH_MASTER;
-use quipu_store::ELECTED;
+use quipu_site::{SWITCH_MASTER, Site};
+use quipu_store::{ELECTED, Mode};
 
 use super::Server;
 use crate::clock::steady;
 use crate::config::network::SharedLog;
 use crate::registry::Client;
-use crate::shard::Shard;
 
 /// The time for which an unreachable home is still named, in milliseconds. Clients stay through a restart.
 const DOWN_AFTER: u64 = 5000;
@@ -25,6 +23,8 @@ pub(crate) struct Sentinel {
     latest: Option<Member>,
     /// False while no site is named.
     has_master: bool,
+    /// True while the named site is a home that decides nothing for this one.
+    is_down: bool,
     /// The steady time since which the home is unreachable.
     unreachable_since: Option<u64>,
 }
@@ -66,27 +66,47 @@ pub(super) fn tick(server: &mut Server) {
     });
 }
 
-/// Returns the home, or else this site. Without an answer, clients ask the next server on their list.
+/// Returns the master, and notes its state. Without an answer, clients ask the next server on their list.
 fn choose(server: &mut Server) -> Option<Member> {
-    let Shard { site, election, .. } = server.shards.first();
+    let shard = server.shards.first();
+    let site = &shard.site;
     // A read replica has no links, so it would never notice that the home is lost.
-    if site.only_reads() || site.is_witness() {
+    if site.only_reads() || site.is_witness() || site.is_loading() {
         return None;
     }
-    let home = site.store.homes.home_of(b"").map(|(_, home)| NodeName::new(&home.site));
-    let is_elected = home == Some(ELECTED.into());
-    let home = if is_elected { election.latest_leader() } else { home };
-    let home = home.and_then(|name| site.members().remove_entry(name.as_str()));
-    let is_vacant = is_elected && election.linked_leader().is_none();
-    let is_lost = home.as_ref().is_some_and(|(name, _)| is_vacant || !site.is_reachable(name));
+    let is_elected = site.store.homes.home_of(b"").is_some_and(|(_, home)| home.site == ELECTED);
+    let deciding = shard.deciding_site();
+    let is_lost = if is_elected {
+        deciding.is_none()
+    } else {
+        deciding.is_some_and(|home| !site.is_reachable(home.as_str()))
+    };
     let since = &mut server.sentinel.unreachable_since;
     *since = is_lost.then(|| since.unwrap_or_else(steady));
-    let is_down = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
-    match home {
-        Some((name, _)) if name == site.name().as_str() => (!site.is_loading()).then(|| this_site(server)),
-        Some((name, address)) if !is_down => Some(Member::new(name, &address)),
-        _ => takes_writes(server).then(|| this_site(server)),
+    let is_given_up = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
+    server.sentinel.is_down = is_lost && !is_given_up;
+
+    let home = deciding.or(shard.election.latest_leader().filter(|_| is_elected));
+    match home.and_then(|name| site.members().remove_entry(name.as_str())).filter(|_| !is_given_up) {
+        Some((name, _)) if name == site.name().as_str() => (!is_lost).then(|| this_site(server)),
+        Some((name, address)) => Some(Member::new(name, &address)),
+        // The majority has another leader, or no site can do more than this one.
+        None if is_lost && (is_elected || !can_stand_in(site)) => None,
+        None => takes_writes(server).then(|| this_site(server)),
     }
+}
+
+/// Returns true if a site may take the clients of a lost fixed home: some commands work without that, and the sites
+/// that this one reaches are no minority. Otherwise the home probably works, and this site is cut off.
+fn can_stand_in(site: &Site) -> bool {
+    let members = site.members();
+    let reached = members.keys().filter(|name| site.is_reachable(name)).count();
+    2 * reached >= members.len() && site.store.homes.modes().any(|(_, mode)| mode != Mode::Strong)
+}
+
+/// Returns true if the named master is a home that decides nothing for this site.
+pub(crate) const fn is_master_down(server: &Server) -> bool {
+    server.sentinel.is_down
 }
 
 /// Returns the master for a client.
@@ -94,9 +114,16 @@ pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
     as_master(server, client, server.sentinel.latest.as_ref().filter(|_| server.sentinel.has_master)?)
 }
 
-/// Returns the chosen site at its address for a client, or this site if the client cannot reach that one.
+/// Returns the master for a client, if that is another site.
+pub(crate) fn other_master(server: &Server, client: &Client) -> Option<Member> {
+    master(server, client).filter(|master| master.name != server.shards.first().site.name().as_str())
+}
+
+/// Returns the chosen site at its address for a client, or this site if that forwards to one that the client
+/// cannot reach.
 fn as_master(server: &Server, client: &Client, chosen: &Member) -> Option<Member> {
-    let instead = || locate(server, client, this_site(server)).filter(|_| takes_writes(server));
+    let forwards = |_: &Member| takes_writes(server) && !is_master_down(server);
+    let instead = || locate(server, client, this_site(server)).filter(forwards);
     locate(server, client, chosen.clone()).or_else(instead)
 }
 

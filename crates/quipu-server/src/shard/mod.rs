@@ -6,7 +6,7 @@
 //! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
-//! - `election.rs`: the same for an elected home, and the changes of its leader.
+//! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
 //!
 //! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`,
 //! `pubsub`, `registry`, `storage`.
@@ -18,6 +18,7 @@ mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
 mod home_health;
+mod lag;
 mod publish;
 mod requests;
 pub(crate) mod saves;
@@ -27,8 +28,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
+use quipu_crdt::NodeName;
 use quipu_site::{Effect, EngineRequest, Outcome, Site, Task, Wal};
-use quipu_store::{Mode, RESERVED};
+use quipu_store::{ELECTED, Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
@@ -46,6 +48,7 @@ use election::ElectionWatch;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
+use lag::Lag;
 use publish::Stamp;
 use requests::WaitingClients;
 use saves::Saves;
@@ -62,6 +65,7 @@ pub(crate) struct Shard {
     pub(crate) saves: Saves,
     pub(crate) home_health: HomeHealth,
     pub(crate) election: ElectionWatch,
+    pub(crate) lag: Lag,
     range: u16,
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
@@ -117,6 +121,7 @@ impl Shard {
             saves: Saves::new(),
             home_health,
             election: ElectionWatch::default(),
+            lag: Lag::default(),
             range,
             directory,
             _lock: lock,
@@ -207,6 +212,15 @@ impl Shard {
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
+    }
+
+    /// Returns the site that decides about all keys: the fixed home, or the leader that this site hears of.
+    pub(crate) fn deciding_site(&self) -> Option<NodeName> {
+        match self.site.store.homes.home_of(b"")?.1.site.as_str() {
+            "" => None,
+            ELECTED => self.site.election()?.leader,
+            fixed => Some(fixed.into()),
+        }
     }
 
     /// Returns true while the site waits for the content of its cluster. A witness needs none.

@@ -69,8 +69,9 @@ const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
     ("Safety", safety),
 ];
 
-/// Returns the text of `INFO` with the named sections, or with the default ones.
-pub(crate) fn text(server: &Server, names: &[&[u8]]) -> String {
+/// Returns the text of `INFO` with the named sections, or with the default ones. `as_sentinel` is true for a
+/// client that takes this server for a Sentinel.
+pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> String {
     let is_named = |section: &str| names.iter().any(|name| name.eq_ignore_ascii_case(section.as_bytes()));
     let all = is_named("all") || is_named("everything");
     let default = all || names.is_empty() || is_named("default");
@@ -82,7 +83,7 @@ pub(crate) fn text(server: &Server, names: &[&[u8]]) -> String {
             write(server, &mut info);
         }
     }
-    info.0
+    if as_sentinel { info.0.replacen("redis_mode:standalone", "redis_mode:sentinel", 1) } else { info.0 }
 }
 
 /// The text of `INFO`. Writing to a string does not fail.

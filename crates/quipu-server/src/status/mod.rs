@@ -1,5 +1,5 @@
-//! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`), memory (`memory.rs`) and races
-//! (`races.rs`).
+//! Status for operators: `INFO` (`info.rs`), metrics (`prometheus.rs`), memory (`memory.rs`), races
+//! (`races.rs`) and readiness (`readiness.rs`).
 //!
 //! This file combines the health of all shards, and `election.rs` describes their elected homes.
 //!
@@ -10,6 +10,7 @@ pub(crate) mod info;
 pub(crate) mod memory;
 pub(crate) mod prometheus;
 pub(crate) mod races;
+pub(crate) mod readiness;
 
 use std::collections::BTreeMap;
 
@@ -64,22 +65,6 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
     let shard = server.shards.iter().find(|shard| !shard.follows_shared_log())?;
     let reason = shard.logger.latest(SHARED_LOG).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
     Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
-}
-
-/// Returns why the server is not ready. Without the shared log, a read replica's data can be of any age.
-pub(crate) fn unreadiness(server: &Server) -> Option<String> {
-    let shard = server.shards.first();
-    if shard.site.is_witness() {
-        return shard
-            .wal
-            .disk()
-            .problem()
-            .map(|problem| format!("MISCONF votes cannot be written: {problem}"));
-    }
-    let is_read_replica = shard.site.only_reads();
-    let staleness = shared_log_problem(server).filter(|_| is_read_replica);
-    let refusal = shard.refusal(&server.global.config, !is_read_replica, false);
-    staleness.map(|problem| format!("LOADING {problem}")).or(refusal)
 }
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.

@@ -356,6 +356,11 @@ impl Peer {
         self.is_idle
     }
 
+    /// Returns all changes that the site has reported, once a heartbeat has come over its present link.
+    pub const fn latest_report(&self) -> Option<&VersionVector> {
+        if self.is_linked && self.arrived > 0 { Some(self.reported()) } else { None }
+    }
+
     /// Returns the number of the site's directory, if the site can vote.
     pub(crate) const fn voter(&self) -> Option<u64> {
         self.voter

@@ -43,6 +43,7 @@ mod protocol;
 mod proxy;
 mod pubsub;
 mod ranges;
+mod readiness;
 mod redis;
 mod redis_conf;
 mod repair;

@@ -41,7 +41,7 @@ fn values(client: &mut Client, subcommand: &str, field: &str) -> Vec<String> {
 #[test]
 fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     // In this mode, subscriptions to other channels end with the home.
-    let mut paris = Site::start("paris", "--consistency strong");
+    let mut paris = Site::start("paris", "--consistency strong,cart:=local");
     let (mut tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
     for site in [&paris, &tokyo, &oslo] {
         until_named(site, &paris);
@@ -70,6 +70,47 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     at_tokyo.expect(&[("PING", "*[\"pong\" \"\"]")]);
     tokyo.kill();
     client.until("SENTINEL CKQUORUM mymaster", |reply| reply.starts_with("-NOQUORUM 1 usable"));
+    // A minority cannot tell a lost home from its own isolation.
+    client.until(ASK, |reply| reply == "*-1");
+    client.expect(&[("INCR cart:1", ":1")]);
+}
+
+#[test]
+fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
+    let mut paris = Site::start("paris", "--consistency strong");
+    let tokyo = Site::join("tokyo", &paris);
+    until_named(&tokyo, &paris);
+    paris.kill();
+    tokyo.client().until(ASK, |reply| reply == "*-1");
+}
+
+/// The commands are those with which `StackExchange.Redis` begins its two kinds of connections.
+#[test]
+fn only_a_connection_for_discovery_sees_the_mode_of_a_sentinel() {
+    let site = Site::start("paris", "");
+    for (lines, mode) in [
+        (&["HELLO 3", "SENTINEL MASTERS", "INFO replication", "PING"][..], "sentinel"),
+        (&["CLIENT SETNAME app", "SENTINEL MASTERS"], "standalone"),
+        (&["CONFIG GET databases", "SENTINEL MASTERS"], "standalone"),
+        (&["SENTINEL MASTERS", "GET k"], "standalone"),
+        (&["PING"], "standalone"),
+    ] {
+        let mut client = site.client();
+        client.pipeline(&lines.iter().map(ToString::to_string).collect::<Vec<_>>());
+        assert!(client.call("INFO server").contains(&format!("redis_mode:{mode}")), "{lines:?}");
+    }
+}
+
+#[test]
+fn on_request_the_listed_replicas_report_that_role() {
+    let paris = Site::start("paris", "--sentinel-replica-role yes");
+    let tokyo = Site::join("tokyo", &paris);
+    until_named(&tokyo, &paris);
+    let mut client = tokyo.client();
+    assert!(client.call("ROLE").starts_with("*[\"master\""));
+    client.expect(&[("CONFIG SET sentinel-replica-role yes", "+OK")]);
+    assert!(client.call("ROLE").starts_with(&format!("*[\"slave\" \"127.0.0.1\" :{}", paris.port)));
+    assert!(paris.client().call("ROLE").starts_with("*[\"master\""));
 }
 
 #[test]

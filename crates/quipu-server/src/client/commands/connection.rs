@@ -37,8 +37,8 @@ pub(super) fn time(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]
     Ok(array![(now / 1000).to_string(), (now % 1000 * 1000).to_string()])
 }
 
-pub(super) fn info(server: &mut Server, _: &mut Session, sections: &[&[u8]]) -> Result {
-    Ok(Response::Text(info::text(server, sections)))
+pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) -> Result {
+    Ok(Response::Text(info::text(server, sections, session.is_for_discovery())))
 }
 
 /// Takes a snapshot of each shard, which compacts its WAL.

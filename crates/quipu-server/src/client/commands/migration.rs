@@ -14,7 +14,7 @@ use crate::migration::follow::{Loopback, SyncStage};
 use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
 use crate::net::remote::Remote;
-use crate::server::Server;
+use crate::server::{Server, sentinel};
 use crate::shard::Shard;
 
 fn request_save(shard: &mut Shard) -> u64 {
@@ -141,8 +141,9 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source, String> {
     Ok(Source { host, port, remote })
 }
 
-/// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
-pub(super) fn role(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+/// Replies that this is a primary without replicas, as `INFO` does, or what it follows. On request, that is the
+/// master for Sentinel clients.
+pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
     let ((host, port), state, offset) = match server.global.migration.following() {
         _ if shard.site.only_reads() => {
@@ -157,7 +158,12 @@ pub(super) fn role(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]
             };
             ((source.host.clone(), source.port), state, progress.offset())
         }
-        None => return Ok(array!["master", shard.wal.end(), array![]]),
+        None => match sentinel::other_master(server, session.client())
+            .filter(|_| server.tunables.has_replica_role)
+        {
+            Some(master) => ((master.host, master.port), "connected", shard.wal.end()),
+            None => return Ok(array!["master", shard.wal.end(), array![]]),
+        },
     };
     Ok(array!["slave", host, port, state, offset])
 }

@@ -13,8 +13,7 @@ use crate::server::sentinel::{self, Member, locate, other_sites, this_site};
 use crate::shard::election::reachable_voters;
 
 const SHARDED: &str = "ERR this server is sharded with --ranges or --cores: use a client for Redis Cluster";
-const NO_MASTER: &str =
-    "ERR No such master with that name: this server names none now, so ask a site that accepts writes";
+const NO_MASTER: &str = "ERR No such master with that name: this server names none now, so ask another site";
 
 pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let is_known = args[0] == master_name(server)?.as_bytes();
@@ -123,6 +122,7 @@ fn check_name(server: &Server, name: &[u8]) -> Result<()> {
 /// Describes the master. An unreachable one is flagged as down, or node-redis would try to connect for ever.
 fn describe_master(server: &Server, session: &Session) -> Option<Response> {
     let master = sentinel::master(server, session.client())?;
+    let is_up = is_up(server, &master) && !sentinel::is_master_down(server);
     let others = other_sites(server).len();
     let fields = [
         ("role-reported", "master"),
@@ -131,7 +131,7 @@ fn describe_master(server: &Server, session: &Session) -> Option<Response> {
         ("num-other-sentinels", &others.to_string()),
         ("quorum", &majority(others + 1).to_string()),
     ];
-    Some(describe(&server.tunables.master_name, &master, "master", is_up(server, &master), &fields))
+    Some(describe(&server.tunables.master_name, &master, "master", is_up, &fields))
 }
 
 /// Returns the fields that all roles have, followed by `more`. As with a Sentinel, all values are strings.

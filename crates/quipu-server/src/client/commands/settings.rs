@@ -177,6 +177,9 @@ const SETTINGS: &[Setting] = &[
         let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
         is_word.then(|| value.clone_into(&mut server.tunables.master_name)).ok_or("argument must be one word of ASCII characters")
     }),
+    setting("sentinel-replica-role", |server| yes_or_no(server.tunables.has_replica_role), |server, value| {
+        switch(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or("argument must be 'yes' or 'no'")
+    }),
     number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
     number!("slowlog-max-len", 0, slow.settings.max_len),
     setting("stream-node-max-entries", |server| store(server).stream_node().to_string(), |server, value| {

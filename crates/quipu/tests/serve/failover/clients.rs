@@ -21,6 +21,21 @@ fn sentinel_clients_follow_the_leader() {
 }
 
 #[test]
+fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
+    for survivor in [0, 1] {
+        let mut voters = Voters::start();
+        let mut roles = voters.roles();
+        roles.swap(0, survivor);
+        voters.sites[roles[1]].kill();
+        voters.sites[roles[2]].kill();
+        let mut client = voters.sites[roles[0]].client();
+        client.until("SENTINEL MASTERS", |reply| !reply.contains("\"flags\" \"master\""));
+        client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| reply == "*-1");
+        client.expect(&[("SENTINEL MASTERS", "*[]"), ("INCR likes", ":1")]);
+    }
+}
+
+#[test]
 fn strong_channels_follow_the_leader() {
     let mut voters = Voters::start_with(["--failover --consistency lock:=strong", "", ""]);
     let [leader, one, other] = voters.roles();

@@ -1,0 +1,98 @@
+//! `/ready` tells load balancers which sites should get clients.
+
+use crate::client::Client;
+use crate::nats::Nats;
+use crate::proxy::Proxy;
+use crate::{Site, free_ports, wait_for};
+
+/// Returns the response of a server's address for metrics.
+fn probe(port: u16, path: &str) -> String {
+    let mut client = Client::connect(port);
+    client.send(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes());
+    client.rest()
+}
+
+fn until_probe(port: u16, path: &str, part: &str) {
+    wait_for(part, || probe(port, path).contains(part).then_some(()));
+}
+
+/// Starts paris, and tokyo with its port for metrics. All traffic between them passes the proxy.
+fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
+    let (proxy, port) = (Proxy::start(), free_ports());
+    let paris = Site::start("paris", &format!("--announce 127.0.0.1:{} {options}", proxy.port));
+    proxy.lead_to(paris.port);
+    // Nothing listens at the announced address, so only tokyo dials.
+    let options = format!(
+        "--peer 127.0.0.1:{} --announce 127.0.0.1:{} --metrics 127.0.0.1:{port}",
+        proxy.port,
+        port + 1
+    );
+    let tokyo = Site::start("tokyo", &options);
+    tokyo.until_member();
+    until_probe(port, "/ready?needs=home", " 200 ");
+    (paris, tokyo, proxy, port)
+}
+
+/// Writes 2 MB, and then deletes the session.
+fn log_out_after_a_backlog(site: &Site) {
+    let mut lines: Vec<_> = (0..200).map(|key| format!("SET {key} {}", "x".repeat(10_000))).collect();
+    lines.push("DEL session".to_owned());
+    site.client().pipeline(&lines);
+}
+
+#[test]
+fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
+    let (paris, mut tokyo, proxy, port) = two_sites("");
+    tokyo.client().expect(&[("SET session in", "+OK"), ("WAIT 1 0", ":1")]);
+    tokyo.stop();
+    log_out_after_a_backlog(&paris);
+    proxy.shape(0, Some(1_000_000));
+    tokyo.restart();
+    until_probe(port, "/ready", " 200 ");
+    tokyo.client().expect(&[("GET session", "$-1")]);
+
+    // Without a link, nothing can arrive.
+    tokyo.stop();
+    proxy.cut();
+    tokyo.restart();
+    until_probe(port, "/ready", " 200 ");
+}
+
+#[test]
+fn a_site_is_not_ready_while_it_is_far_behind_the_home() {
+    let (paris, _tokyo, proxy, port) = two_sites("");
+    proxy.shape(0, Some(100_000));
+    log_out_after_a_backlog(&paris);
+    until_probe(port, "/ready", "catching up with paris");
+    proxy.shape(0, None);
+    until_probe(port, "/ready", " 200 ");
+}
+
+#[test]
+fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
+    let (_paris, tokyo, proxy, port) = two_sites("--consistency strong");
+    proxy.cut();
+    until_probe(port, "/ready", "all keys are strong");
+    tokyo.client().expect(&[("QUIPU.CONSISTENCY cart: LOCAL", "+OK"), ("INCR cart:1", ":1")]);
+    assert!(probe(port, "/ready").contains(" 200 "));
+    assert!(probe(port, "/ready?needs=home").contains(" 503 "));
+    proxy.heal();
+    until_probe(port, "/ready?needs=home", " 200 ");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
+    let (nats, port) = (Nats::start(), free_ports());
+    let mut paris = Site::start("paris", &nats.option());
+    paris.client().until("SET session in", |reply| reply == "+OK");
+    let mut tokyo = Site::start("tokyo", &format!("{} --metrics 127.0.0.1:{port}", nats.option()));
+    tokyo.client().until("GET session", |reply| reply == "\"in\"");
+    tokyo.stop();
+    log_out_after_a_backlog(&paris);
+    paris.client().until("INFO replication", |info| info.contains("shared_log:link=up,lag_bytes=0"));
+    paris.kill();
+    tokyo.restart();
+    until_probe(port, "/ready", " 200 ");
+    tokyo.client().expect(&[("GET session", "$-1")]);
+}
