@@ -11,6 +11,8 @@ x-site: &site
   environment:
     QUIPU_PEER: paris:6379,tokyo:6379,oslo:6379
     QUIPU_FAILOVER: "yes"
+    # A majority has each acknowledged write. List the prefixes that must work in a partition instead.
+    QUIPU_CONSISTENCY: strong,likes:=local,cart:=local
     QUIPU_METRICS: 0.0.0.0:9100
     QUIPU_REQUIREPASS: ${QUIPU_REQUIREPASS:?set the password of clients}
     QUIPU_SECRET: ${QUIPU_SECRET:?set the secret of the cluster}

@@ -65,13 +65,19 @@ spec:
           env:
             - name: QUIPU_SITE
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # Sentinel clients get this address, also those in other namespaces.
             - name: QUIPU_ANNOUNCE
-              value: $(QUIPU_SITE).quipu-sites:6379
+              value: $(QUIPU_SITE).quipu-sites.$(NAMESPACE).svc:6379
             # List every replica.
             - name: QUIPU_PEER
-              value: quipu-0.quipu-sites:6379,quipu-1.quipu-sites:6379,quipu-2.quipu-sites:6379
+              value: quipu-0.quipu-sites.$(NAMESPACE).svc:6379,quipu-1.quipu-sites.$(NAMESPACE).svc:6379,quipu-2.quipu-sites.$(NAMESPACE).svc:6379
             - name: QUIPU_FAILOVER
               value: "yes"
+            # A majority has each acknowledged write. List the prefixes that must never wait instead.
+            - name: QUIPU_CONSISTENCY
+              value: strong,likes:=local,cart:=local
             - name: QUIPU_PORT
               value: "6379"
             - name: QUIPU_METRICS
@@ -92,8 +98,9 @@ spec:
             httpGet: { path: /health, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 12
+          # The service sends no client to a site that is cut off from the leader.
           readinessProbe:
-            httpGet: { path: /ready, port: metrics }
+            httpGet: { path: "/ready?needs=home", port: metrics }
             periodSeconds: 2
             timeoutSeconds: 2
           securityContext:

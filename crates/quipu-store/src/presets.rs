@@ -15,8 +15,17 @@ pub struct Preset {
     pub mode: Mode,
     /// True if every new cluster has this entry: the prefix is unmistakable, and the package fails without it.
     pub is_default: bool,
+    /// True if other programs are likely to have keys with this prefix, as with `retry` or `group_`.
+    pub is_generic: bool,
     /// The reason for the mode.
     pub reason: &'static str,
+}
+
+impl Preset {
+    /// Returns true if a key is very likely one of this package.
+    pub fn owns(&self, key: &str) -> bool {
+        if self.is_generic { key == self.prefix } else { key.starts_with(self.prefix) }
+    }
 }
 
 /// Returns the prefixes of all known packages.
@@ -35,12 +44,13 @@ fn parse(line: &'static str) -> Option<Preset> {
     let (entry, reason) = line.split_once(" #").unwrap_or((line, ""));
     let [package, prefix, mode, kind]: [&str; 4] =
         entry.split_whitespace().collect::<Vec<_>>().try_into().ok()?;
-    let is_default = kind == "default";
-    (is_default || kind == "optional").then_some(Preset {
+    let (is_default, is_generic) = (kind == "default", kind == "generic");
+    (is_default || is_generic || kind == "optional").then_some(Preset {
         package,
         prefix,
         mode: mode.parse().ok()?,
         is_default,
+        is_generic,
         reason: reason.trim(),
     })
 }
@@ -57,6 +67,33 @@ mod tests {
             assert!(!preset.is_default || preset.mode == Mode::Strong, "{line}");
             let is_same = |other: &Preset| other.prefix == preset.prefix;
             assert!(presets().filter(is_same).all(|other| other.mode == preset.mode), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_entries_of_a_job_queue_cover_the_key_to_which_it_adds_jobs() {
+        for (package, key) in [
+            ("arq", "arq:queue"),
+            ("asynq", "asynq:{default}:pending"),
+            ("bee-queue", "bq:mail:waiting"),
+            ("bullmq", "bull:mail:wait"),
+            ("celery", "celery"),
+            ("celery", "celery\x06\x163"),
+            ("dramatiq", "dramatiq:default"),
+            ("horizon", "laravel_database_queues:default"),
+            ("huey", "huey.redis.mail"),
+            ("kue", "q:jobs:inactive"),
+            ("laravel", "laravel-database-queues:default"),
+            ("machinery", "machinery_tasks"),
+            ("resque", "resque:queue:mail"),
+            ("rq", "rq:queue:default"),
+            ("sidekiq", "queue:default"),
+            ("sidekiq-cron", "queue:default"),
+            ("symfony-messenger", "messages"),
+            ("yii2-queue", "queue.waiting"),
+        ] {
+            let covers = |preset: Preset| preset.mode == Mode::Strong && key.starts_with(preset.prefix);
+            assert!(presets().filter(|preset| preset.package == package).any(covers), "{package}");
         }
     }
 }

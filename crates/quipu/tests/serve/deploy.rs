@@ -75,20 +75,33 @@ impl Template {
                 let mut variables = image_variables();
                 // Kubernetes adds this for the service `quipu`.
                 variables.extend(pairs([("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter()));
-                for (name, source) in after(&text, "- name: QUIPU_").zip(after(&text, "value")) {
+                let lines: Vec<_> = text.lines().map(str::trim).collect();
+                for pair in lines.windows(2) {
+                    let (Some(name), Some(source)) =
+                        (pair[0].strip_prefix("- name: "), pair[1].strip_prefix("value"))
+                    else {
+                        continue;
+                    };
                     let value = match source.strip_prefix(": ") {
-                        Some(value) => value.trim_matches('"').replace("$(QUIPU_SITE)", &pod),
+                        // A value can refer to the variables before it.
+                        Some(value) => variables
+                            .iter()
+                            .fold(value.trim_matches('"').to_owned(), |value, (name, known)| {
+                                value.replace(&format!("$({name})"), known)
+                            }),
+                        None if source.contains("metadata.namespace") => "shop".to_owned(),
                         None if source.contains("metadata.name") => pod.clone(),
                         None => "sesame".to_owned(),
                     };
-                    variables.push((format!("QUIPU_{name}"), value));
+                    variables.push((name.to_owned(), value));
                 }
-                let host = format!("{pod}.{}", after(&text, "serviceName: ").next().unwrap());
+                let host = format!("{pod}.{}.shop.svc", after(&text, "serviceName: ").next().unwrap());
                 (host, list(after(&text, "args: ").next().unwrap()), variables)
             });
         let paths =
             after(&text, "httpGet: { path: ").map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
-        let probes: Vec<_> = paths.map(|path| Self::compose().probe.replace("/ready", path)).collect();
+        let probes: Vec<_> =
+            paths.map(|path| Self::compose().probe.replace("/ready", path.trim_matches('"'))).collect();
         assert_eq!(probes.len(), 3);
         Self {
             containers: containers.collect(),
@@ -196,6 +209,27 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
         assert_eq!(template.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-')), "$-1");
     }
     assert!(!sites.iter().any(|site| site.output().contains("has founded")));
+}
+
+#[test]
+fn a_site_without_a_majority_acknowledges_no_job_and_still_fills_carts() {
+    // The probe of Kubernetes takes the site out of the service.
+    for (template, stays_ready) in [(Template::compose(), true), (Template::kubernetes(), false)] {
+        let mut sites = template.form_cluster([0, 1, 2]);
+        sites.truncate(1);
+        let mut client = template.client(0);
+        assert!(client.call("LPUSH celery job").starts_with('-'));
+        client.expect(&[("HINCRBY cart:7 lamp 1", ":1"), ("INCR likes:7", ":1")]);
+        wait_for("the probe", || (template.is_ready(0) == stays_ready).then_some(()));
+    }
+}
+
+#[test]
+fn the_example_of_the_manual_has_the_settings_of_the_templates() {
+    let manual = fs::read_to_string(root().join("docs/server/README.md")).unwrap();
+    let modes = after(&manual, "consistency ").next().unwrap().replace(' ', ",");
+    assert!(read("compose.yaml").contains(&format!("QUIPU_CONSISTENCY: {modes}\n")));
+    assert!(manual.contains("\npeer 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003\nfailover yes\n"));
 }
 
 #[test]

@@ -55,8 +55,7 @@ impl<'a> RacedPrefix<'a> {
         let entry = entries.max_by_key(|(prefix, _)| prefix.len());
         let (chosen, mode) = entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode));
         // An entry with a longer prefix would override the preset, or a guessed prefix.
-        let fits =
-            |preset: &Preset| race.key.starts_with(preset.prefix) && preset.prefix.len() >= chosen.len();
+        let fits = |preset: &Preset| preset.owns(&race.key) && preset.prefix.len() >= chosen.len();
         let known = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));
         let preset =
             known.reduce(|best, next| if next.prefix.len() > best.prefix.len() { next } else { best });
