@@ -108,7 +108,8 @@ use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
-pub use client::commands::{is_ignored_setting, setting_names};
+pub use acl::Renames;
+use client::commands::{is_ignored_setting, setting_names};
 pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
@@ -195,6 +196,10 @@ async fn run(
         ));
         config.max_clients = clients;
     }
+    let (renames, unknown) = Renames::new(catalog(), &config.renamed_commands)?;
+    if !unknown.is_empty() {
+        notes.push(format!("`rename-command` names commands that this server lacks: {}", unknown.join(", ")));
+    }
     let settings = std::mem::take(&mut config.more);
     let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else { return Ok(()) };
     if lacks_secret {
@@ -214,6 +219,7 @@ async fn run(
         startup,
         own_sender,
     )));
+    server.borrow_mut().acl.renames = renames.into();
     set_all(&mut server.borrow_mut(), &settings)?;
     for opened in &opened {
         start::prepare(&server, opened).await?;

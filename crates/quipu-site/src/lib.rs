@@ -77,7 +77,7 @@ pub use clock::ClockState;
 pub use consensus::RaftLog;
 pub use election::{ElectionStatus, Presence};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
-pub use home::executor::Guard;
+pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};

@@ -13,10 +13,16 @@ use crate::store::Store;
 ///
 /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
 pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
-    let Some((name, args)) = call.split_first() else { return };
     match CommandSpec::find(call) {
-        None => out.error(&ErrorReply::unknown_command(name, args).to_string()),
-        Some(command) => run(store, database, command, args, out),
+        None => refuse_unknown(call, out),
+        Some(command) => run(store, database, command, &call[1..], out),
+    }
+}
+
+/// Writes the error for a call of an unknown command.
+pub fn refuse_unknown(call: &[&[u8]], out: &mut dyn Output) {
+    if let Some((name, args)) = call.split_first() {
+        out.error(&ErrorReply::unknown_command(name, args).to_string());
     }
 }
 

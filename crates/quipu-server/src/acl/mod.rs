@@ -4,13 +4,14 @@
 //! fields when they change. Of the user `default`, a site adds its own password (`--requirepass`).
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
-//! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials.
+//! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
 //!
-//! Imports: `cluster`, `config`, `net`, `slots`.
+//! Imports: `cluster`, `config`, `error`, `net`, `slots`.
 
 mod catalog;
 pub(crate) mod file;
 mod log;
+mod renames;
 mod selector;
 mod user;
 
@@ -26,6 +27,7 @@ use crate::config::Config;
 use crate::slots::Range;
 pub(crate) use catalog::Catalog;
 pub(crate) use log::DenialLog;
+pub(crate) use renames::{Renames, Renaming};
 use selector::Attempt;
 pub(crate) use selector::Denial;
 pub(crate) use user::User;
@@ -45,6 +47,7 @@ pub(crate) struct Users {
 /// The rules for scripts that a home runs for clients of other sites.
 struct ScriptGuard {
     users: Arc<Users>,
+    renames: Arc<Renames>,
     /// The range of the keys that they may use.
     range: Option<Range>,
     gauges: Gauges,
@@ -56,6 +59,7 @@ pub(crate) struct Acl {
     /// True if some user may not do everything, so that commands must be checked.
     is_on: bool,
     pub(crate) log: DenialLog,
+    pub(crate) renames: Arc<Renames>,
     /// The incarnation of the store and its number of changes when the users were read.
     read: Option<(ReplicaId, u64)>,
 }
@@ -63,7 +67,7 @@ pub(crate) struct Acl {
 impl Acl {
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
         let users = Arc::new(Users { catalog, by_name: BTreeMap::new() });
-        Self { users, is_on: false, log: DenialLog::default(), read: None }
+        Self { users, is_on: false, log: DenialLog::default(), renames: Arc::default(), read: None }
     }
 
     pub(crate) const fn users(&self) -> &Arc<Users> {
@@ -97,7 +101,12 @@ impl Acl {
 
     /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
     pub(crate) fn guard(&self, range: Option<Range>, gauges: Gauges) -> Arc<impl Guard + use<>> {
-        Arc::new(ScriptGuard { users: Arc::clone(&self.users), range, gauges })
+        Arc::new(ScriptGuard {
+            users: Arc::clone(&self.users),
+            renames: Arc::clone(&self.renames),
+            range,
+            gauges,
+        })
     }
 
     pub(crate) fn catalog(&self) -> &'static Catalog {
@@ -203,6 +212,10 @@ impl Guard for ScriptGuard {
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
         let command = self.users.catalog.find(args)?;
         Some(user.is_empty() || self.users.allows(user, command, args))
+    }
+
+    fn hides(&self, name: &[u8]) -> bool {
+        self.renames.hides(name)
     }
 
     fn gauges(&self) -> Gauges {

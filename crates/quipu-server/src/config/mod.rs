@@ -90,6 +90,8 @@ pub struct Config {
     pub acl_file: Option<PathBuf>,
     /// The `user` lines of the configuration, which take the place of a file of users.
     pub users: String,
+    /// The old and the new name of each `rename-command`. An empty new name disables the command.
+    pub renamed_commands: Vec<(String, String)>,
     /// JSON over HTTP.
     pub http: Http,
     /// The minimum level of messages that are logged.

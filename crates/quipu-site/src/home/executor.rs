@@ -39,6 +39,9 @@ const MAX_REPLY: usize = 256 << 20;
 /// The bytes that a forwarded transaction may take beyond its arguments. Its changes cannot spill to disk.
 const MAX_GROWTH: u64 = 256 << 20;
 
+/// The error for a script that calls a command which the [`Guard`] hides.
+pub const HIDDEN_COMMAND: &str = "ERR Unknown Redis command called from script";
+
 /// The permissions of users, and the host's measures for scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
@@ -47,6 +50,9 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
 
     /// Returns true if a user may run a command, or `None` if it is unknown. The empty name may run all.
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
+
+    /// Returns true if scripts cannot call the command with this name, whatever their user.
+    fn hides(&self, name: &[u8]) -> bool;
 
     /// Returns the host's measures for the budgets of scripts.
     fn gauges(&self) -> Gauges;
@@ -98,6 +104,7 @@ impl Executor {
             guard,
             limit,
             is_full: false,
+            is_in_script: false,
             ceiling: None,
             readiness,
             scope,
@@ -200,6 +207,7 @@ struct TaskCaller<'a> {
     limit: usize,
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
     is_full: bool,
+    is_in_script: bool,
     /// The allocated memory beyond which commands that need more fail, without a draft's copies. It is set by
     /// the first of them.
     ceiling: Option<i128>,
@@ -241,6 +249,7 @@ impl TaskCaller<'_> {
     }
 
     fn execute(&mut self, command: Option<&'static CommandSpec>, args: &[&[u8]], out: &mut dyn Output) {
+        self.is_in_script = command.is_some_and(CommandSpec::is_script);
         match command {
             Some(command) if command.is_script() && command.takes(args.len()) => {
                 match Script::begin(self.scope.store, command, &args[1..]) {
@@ -309,6 +318,9 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
+        if self.is_in_script && self.guard.is_some_and(|guard| guard.hides(args[0])) {
+            return Err(HIDDEN_COMMAND.to_owned());
+        }
         let guard = self.guard.filter(|_| !self.task.user.is_empty());
         guard
             .and_then(|guard| guard.refuse(&self.task.user, args, self.task.waits().is_some()))

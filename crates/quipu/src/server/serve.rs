@@ -332,6 +332,7 @@ impl Settings {
             password: value(self.requirepass),
             acl_file: value(self.aclfile),
             users: String::new(),
+            renamed_commands: Vec::new(),
             secret: value(self.secret),
             max_clients: value(self.maxclients).unwrap_or(10_000),
             max_clients_per_address: value(self.maxclients_per_address).unwrap_or(0),

@@ -87,7 +87,8 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
     write(&dir, "old/dump.rdb", "REDIS");
     for (line, cure) in [
         ("requirepass #hunter2", "line 2: the text after `requirepass` is a value for Redis"),
-        ("rename-command FLUSHALL \"\"", "with an ACL"),
+        ("rename-command FLUSHALL", "line 2: expected `rename-command NAME NEW-NAME`"),
+        ("rename-command FLUSHALL get", "that of another command"),
         ("slaveof 127.0.0.1 1", "REPLICAOF"),
         ("cluster-enabled yes", "--ranges"),
         ("min-replicas-to-write 1", "WAIT"),
@@ -124,6 +125,47 @@ fn the_file_overrides_the_defaults_of_an_image_but_the_data_stays_in_its_volume(
 
     let _backup = Process::spawn(&dir, "backup", &["backup", "copy"], &image);
     wait_for("a backup of the volume", || dir.0.join("copy/site").exists().then_some(()));
+}
+
+#[test]
+fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
+    let dir = TempDir::new();
+    let lines = "rename-command FLUSHALL \"\"\nrename-command \"DEL\" 'erase' # rare\nrename-command config \"\"\n\
+        rename-command PFDEBUG \"\"\nconsistency strong\n";
+    write(&dir, "redis.conf", lines);
+    let file = dir.0.join("redis.conf").display().to_string();
+    let paris = Site::start("paris", &file);
+    let tokyo = Site::start("tokyo", &format!("{file} --peer 127.0.0.1:{}", paris.port));
+    for site in [&paris, &tokyo] {
+        let mut client = site.client();
+        client.until("SET k v", |reply| reply == "+OK");
+        for (line, error) in [
+            ("flushall", "ERR unknown command 'flushall'"),
+            ("DEL k", "ERR unknown command 'DEL'"),
+            ("CONFIG GET port", "ERR unknown command 'CONFIG'"),
+            ("EVAL \"return redis.call('FLUSHALL')\" 0", "ERR Unknown Redis command"),
+            ("EVAL \"return redis.call('del', 'k')\" 1 k", "ERR Unknown Redis command"),
+            ("QUIPU.REPLAY 0 FLUSHALL", "cannot be replayed"),
+        ] {
+            let reply = client.call(line);
+            assert!(reply.contains(error), "{line}: {reply}");
+        }
+        client.expect(&[("MULTI", "+OK"), ("ERASE k", "+QUEUED"), ("EXEC", "*[:1]")]);
+    }
+
+    let port = free_ports();
+    let flags = [
+        "serve",
+        "--port",
+        &port.to_string(),
+        "--rename-command",
+        "keys",
+        "",
+        "--rename-command FLUSHAL \"\"",
+    ];
+    let mut server = Process::spawn(&dir, "flags", &flags, &[]);
+    assert!(server.client(port).call("KEYS *").starts_with("-ERR unknown command"));
+    server.until_reported("commands that this server lacks: FLUSHAL");
 }
 
 #[test]

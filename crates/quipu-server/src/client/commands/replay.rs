@@ -116,6 +116,9 @@ fn run_call(
     if command.is_script() || command.has_reserved_key(&args) {
         return Err("ERR a script or a reserved key cannot be replayed".into());
     }
+    if server.acl.renames.hides(args[0]) && !session.client().is_own() {
+        return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
+    }
     server.deny(session.client(), command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
     let (shard, global) = server.shard_mut(range)?;
     if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {

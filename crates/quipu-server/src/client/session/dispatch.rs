@@ -1,8 +1,9 @@
 //! The execution of one command.
 
-use quipu_store::{CommandSpec, Database, Output, flag};
+use quipu_store::{CommandSpec, Output, flag, refuse_unknown};
 
 use super::Session;
+use crate::acl::Renaming;
 use crate::client::admission::{Admission, admit};
 use crate::client::commands::{self, Result, sites};
 use crate::client::fan_out::{self, Routed};
@@ -21,9 +22,12 @@ impl Session {
             return Err(Stop::Retry(server.shards.first().range()));
         }
         let start = self.out.bytes.len();
-        if !args.is_empty()
-            && let Err(error) = self.dispatch(server, args)
-        {
+        let result = match args {
+            [] => Ok(()),
+            _ if server.acl.renames.is_empty() => self.dispatch(server, args),
+            _ => self.dispatch_renamed(server, args),
+        };
+        if let Err(error) = result {
             self.out.error(&error);
         }
         let yields = match self.stop.take() {
@@ -52,6 +56,25 @@ impl Session {
         Err(Stop::Yield)
     }
 
+    /// Dispatches a command by its usual name, which transactions and homes know. The server's own clients use that.
+    #[inline(never)]
+    fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
+        let usual;
+        let args = match server.acl.renames.of(args[0]) {
+            Renaming::To(name) if !self.client.is_own() => {
+                usual = [&[name.as_bytes()], &args[1..]].concat();
+                &usual
+            }
+            Renaming::Removed if !self.client.is_own() => {
+                self.transaction.abort_at_exec();
+                refuse_unknown(args, &mut self.out);
+                return Ok(());
+            }
+            _ => args,
+        };
+        self.dispatch(server, args)
+    }
+
     /// Chooses the shard of a command, and then refuses, delays, queues or runs it.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
@@ -61,8 +84,7 @@ impl Session {
         global.counters.commands += 1;
         let Some(command) = self.find(args) else {
             self.transaction.abort_at_exec();
-            // The store writes the error for unknown commands.
-            quipu_store::execute(&mut shard.site.store, Database::STORED, args, &mut self.out);
+            refuse_unknown(args, &mut self.out);
             return Ok(());
         };
         let call = Routed { range, command, args };

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Publication;
+use quipu_site::{HIDDEN_COMMAND, Publication};
 use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store, flag};
 
 use super::Session;
@@ -50,8 +50,11 @@ impl ScriptClient<'_> {
         is_done
     }
 
-    /// Returns the error if the client's user may not run a command.
+    /// Returns the error if a command is renamed, or the client's user may not run it.
     fn denial(&mut self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
+        if self.acl.renames.hides(args[0]) {
+            return Some(HIDDEN_COMMAND.to_owned());
+        }
         if !self.acl.is_on() {
             return None;
         }

@@ -42,7 +42,6 @@ const FIXED: &[(&str, Option<&str>, Treatment)] = &[
     ("loadmodule", None, Treatment::Refused("modules are not supported: remove it if no client uses the module")),
     ("min-replicas-to-write", Some("0"), Treatment::Refused("a site accepts writes while it is alone: remove it, and use WAIT after important writes")),
     ("protected-mode", Some("yes"), Treatment::Ignored),
-    ("rename-command", None, Treatment::Refused("the command would stay available: remove it, and deny the command with an ACL, such as `user default on >PASSWORD ~* &* +@all -flushall`")),
     ("replicaof", Some("no one"), Treatment::Refused("this server would accept writes without the primary's data: remove it, and use --peer for another site, or the command REPLICAOF to migrate from Redis")),
     ("sentinel", None, Treatment::Refused("every site answers SENTINEL for its own cluster: give it the configuration of a Redis server, and the name of the master in sentinel-master-name")),
     ("unixsocketgroup", Some(""), Treatment::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
@@ -94,7 +93,7 @@ const IGNORED: &str = "\
 /// Returns the names of all directives. Some occur twice.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     let special = ALIASES.iter().map(|(name, _)| *name).chain(FIXED.iter().map(|(name, ..)| *name));
-    special.chain(["include", "user"]).chain(setting_names()).chain(IGNORED.split(' '))
+    special.chain(["include", "rename-command", "user"]).chain(setting_names()).chain(IGNORED.split(' '))
 }
 
 /// Returns the name that this server uses for a directive.

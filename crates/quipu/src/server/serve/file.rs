@@ -235,7 +235,7 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
         rules.ok_or("expected `user NAME RULE ...`, without spaces inside a rule")?
     } else if LISTS.contains(&name.as_str()) {
         list(&plain(text))
-    } else if text.starts_with(|first| closing(first).is_some()) {
+    } else if text.starts_with(|first| closing(first).is_some()) && name != "rename-command" {
         unquote(text).or_else(|problem| {
             joined().filter(|_| in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name))).ok_or(problem)
         })?

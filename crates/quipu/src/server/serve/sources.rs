@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use clap::{ArgAction, CommandFactory, Parser};
-use quipu_server::{Config, LegacyCredentials, SettingsFile};
+use quipu_server::{Config, LegacyCredentials, SettingsFile, split_args};
 
 use super::Settings;
 use super::directives::{self, Treatment};
@@ -77,6 +77,7 @@ pub(super) fn combine(
     let file = path.map(|path| SettingsFile { path, write: file::write, has_all_users });
     let mut config = Config { legacy, file, users: sorted.users, ..settings.clone().config() };
     config.more.append(&mut sorted.more);
+    config.renamed_commands = sorted.renamed;
     if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
         fs::create_dir_all(&config.data)
             .map_err(|error| Exit::usage(format!("cannot use `{}`: {error}", config.data.display())))?;
@@ -130,6 +131,20 @@ fn refuse_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
     )))
 }
 
+/// Returns the old and the new name in a line of `rename-command`, unless it is empty.
+fn renaming(line: &Line) -> Result<Option<(String, String)>, Exit> {
+    let text = |word: &Vec<u8>| String::from_utf8_lossy(word).into_owned();
+    match split_args(line.value.as_bytes()).as_deref() {
+        Some([]) => Ok(None),
+        Some([old, new]) => Ok(Some((text(old), text(new)))),
+        // The arguments of a flag are joined without their quotes.
+        Some([old]) if line.value.ends_with(' ') => Ok(Some((text(old), String::new()))),
+        _ => Err(line.error(
+            "expected `rename-command NAME NEW-NAME`, with \"\" as the new name to disable the command",
+        )),
+    }
+}
+
 /// Reads the lines of a file as if they were flags.
 #[derive(Debug, Parser)]
 struct FromFile {
@@ -145,6 +160,8 @@ struct Sorted {
     /// Names and values for `CONFIG SET`.
     more: Vec<(String, String)>,
     users: String,
+    /// The old and the new name of each `rename-command`.
+    renamed: Vec<(String, String)>,
     ignored: Vec<String>,
     warnings: Vec<String>,
 }
@@ -214,6 +231,7 @@ impl Sorted {
         match directives::treatment(name, &line.value) {
             _ if name == "dir" => {}
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
+            _ if name == "rename-command" => self.renamed.extend(renaming(line)?),
             None => return Err(line.error(format!("there is no setting `{name}`; see `quipu serve --help`"))),
             Some(Treatment::Setting { has_effect }) => {
                 self.more.push((name.to_owned(), line.value.clone()));

@@ -1,0 +1,107 @@
+//! `rename-command`: commands that clients call by another name, or not at all.
+
+use std::collections::BTreeMap;
+
+use super::Catalog;
+use crate::error::StartError;
+
+/// The names of commands that differ from the usual ones.
+#[derive(Debug, Default)]
+pub(crate) struct Renames {
+    /// The usual name for each changed one, in lower case. `None` if the name calls nothing any more.
+    changed: BTreeMap<Vec<u8>, Option<&'static str>>,
+}
+
+/// The meaning of a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Renaming {
+    Unchanged,
+    /// The name is unknown now.
+    Removed,
+    /// The name calls the command with this usual name.
+    To(&'static str),
+}
+
+impl Renames {
+    /// Applies pairs of an old and a new name in their order. An empty new name disables the command.
+    ///
+    /// Also returns the old names that call nothing. Redis refuses those, but has commands that this server lacks.
+    pub(crate) fn new<'a>(
+        catalog: &Catalog,
+        pairs: &'a [(String, String)],
+    ) -> Result<(Self, Vec<&'a str>), StartError> {
+        let (mut renames, mut unknown) = (Self::default(), Vec::new());
+        for (old, new) in pairs {
+            let Some(command) = renames.command(catalog, old) else {
+                unknown.push(old.as_str());
+                continue;
+            };
+            renames.changed.insert(old.to_ascii_lowercase().into(), None);
+            if renames.command(catalog, new).is_some() {
+                let reason = "a new name is that of another command: choose one that is not in use";
+                return Err(StartError::Setting("rename-command".to_owned(), reason));
+            }
+            if !new.is_empty() {
+                renames.changed.insert(new.to_ascii_lowercase().into(), Some(command));
+            }
+        }
+        Ok((renames, unknown))
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.changed.is_empty()
+    }
+
+    pub(crate) fn of(&self, name: &[u8]) -> Renaming {
+        match self.changed.iter().find(|(changed, _)| changed.eq_ignore_ascii_case(name)) {
+            None => Renaming::Unchanged,
+            Some((_, None)) => Renaming::Removed,
+            Some((_, Some(usual))) => Renaming::To(usual),
+        }
+    }
+
+    /// Returns true if a name no longer calls the command that usually has it.
+    pub(crate) fn hides(&self, name: &[u8]) -> bool {
+        match self.of(name) {
+            Renaming::Unchanged => false,
+            Renaming::Removed => true,
+            Renaming::To(usual) => !usual.as_bytes().eq_ignore_ascii_case(name),
+        }
+    }
+
+    /// Returns the usual name of the command that a name calls.
+    fn command(&self, catalog: &Catalog, name: &str) -> Option<&'static str> {
+        match self.of(name.as_bytes()) {
+            Renaming::Unchanged => catalog.find(&[name.as_bytes()]).map(|command| command.name),
+            Renaming::Removed => None,
+            Renaming::To(usual) => Some(usual),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::commands::catalog;
+
+    #[test]
+    fn each_pair_applies_to_the_names_that_the_earlier_ones_have_left() {
+        let pairs =
+            [("GET", "tmp"), ("set", "get"), ("TMP", "Set"), ("Config", ""), ("config", "c"), ("no", "")];
+        let pairs = pairs.map(|(old, new)| (old.to_owned(), new.to_owned()));
+        let (renames, unknown) = Renames::new(catalog(), &pairs).unwrap();
+        assert_eq!(unknown, ["config", "no"]);
+        assert_eq!(
+            ["get", "SET", "tmp", "CONFIG", "del"].map(|name| renames.of(name.as_bytes())),
+            [
+                Renaming::To("set"),
+                Renaming::To("get"),
+                Renaming::Removed,
+                Renaming::Removed,
+                Renaming::Unchanged
+            ]
+        );
+        assert!(Renames::new(catalog(), &[("get".to_owned(), "DEL".to_owned())]).is_err());
+    }
+}
