@@ -100,6 +100,7 @@ mod tasks;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crate::acl::Renames;
 use crate::client::commands::{catalog, set_all};
 use crate::client::listen;
 use crate::lifecycle::{background, start, stop};
@@ -108,8 +109,7 @@ use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
-pub use acl::Renames;
-use client::commands::{is_ignored_setting, setting_names};
+pub use client::commands::{is_ignored_setting, setting_names};
 pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
@@ -122,6 +122,7 @@ use logging::Logger;
 pub use net::pem::certificate_problem;
 pub use net::remote::{Remote, RemoteConnection};
 pub use net::resp::split_args;
+pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
@@ -224,9 +225,19 @@ async fn run(
     for opened in &opened {
         start::prepare(&server, opened).await?;
     }
+    let long_names = server.borrow().shards.long_names();
     let site = server.borrow().shards.first().site.name().to_string();
-    let others =
-        server.borrow().shards.first().site.members().into_keys().filter(|name| *name != site).collect();
+    let others = server
+        .borrow()
+        .shards
+        .first()
+        .site
+        .members()
+        .into_keys()
+        .filter(|name| *name != site)
+        .map(|name| long_names.spell_out(name))
+        .collect();
+    let site = long_names.spell_out(site);
     let signal = stop::signal();
     ready(&Ready { site, port, others, notes, http });
 

@@ -1,12 +1,13 @@
 //! Logging: messages for the operator.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 use std::str::FromStr;
 
 use quipu_site::IN_SYNC;
+use quipu_store::{SiteNames, Store};
 
 /// The weight of a message. The names are those of Redis's `loglevel`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,6 +52,8 @@ pub(crate) struct Logger {
     sink: Rc<dyn Fn(Level, String)>,
     /// The minimum level of a message. The loggers of all shards share it.
     level: Rc<Cell<Level>>,
+    /// The names that replace their hashes in messages. The loggers of all shards share them.
+    long_names: Rc<RefCell<SiteNames>>,
     /// The beginning of each message, if there are several ranges.
     prefix: String,
     /// The latest state of the link to each site or address.
@@ -62,7 +65,14 @@ pub(crate) struct Logger {
 impl Logger {
     pub(crate) fn new(sink: Rc<dyn Fn(Level, String)>, level: Level) -> Self {
         let level = Rc::new(Cell::new(level));
-        Self { sink, level, prefix: String::new(), latest: BTreeMap::new(), has_problem: false }
+        Self {
+            sink,
+            level,
+            long_names: Rc::default(),
+            prefix: String::new(),
+            latest: BTreeMap::new(),
+            has_problem: false,
+        }
     }
 
     /// Returns the logger of a shard. Its messages begin with the range, if there is one.
@@ -79,10 +89,15 @@ impl Logger {
         self.level.set(level);
     }
 
+    /// Learns the long names of the sites in a store.
+    pub(crate) fn read_names(&self, store: &Store) {
+        self.long_names.borrow_mut().read(store);
+    }
+
     /// Writes a message, unless its level is too low.
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level() {
-            (self.sink)(level, format!("{}{}", self.prefix, text.into()));
+            (self.sink)(level, format!("{}{}", self.prefix, self.long_names.borrow().spell_out(text)));
         }
     }
 

@@ -123,8 +123,8 @@ pub use store::races::{Race, RaceKind, RaceTally, Races};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,
-    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, Stale, Store,
-    Ttl, Watches,
+    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SiteNames,
+    Stale, Store, Ttl, Watches,
 };
 pub use types::chain::{Chain, ELECTED, Position, Voter};
 pub use types::change::Home;

@@ -1,6 +1,6 @@
 //! The shards of a server, by their ranges.
 
-use quipu_store::Store;
+use quipu_store::{SiteNames, Store};
 
 use crate::shard::Shard;
 
@@ -61,6 +61,13 @@ impl Shards {
 
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
         self.iter().map(number).sum()
+    }
+
+    /// Returns the names of sites that operators must see in place of their hashes.
+    pub(crate) fn long_names(&self) -> SiteNames {
+        let mut names = SiteNames::default();
+        self.iter().for_each(|shard| names.read(&shard.site.store));
+        names
     }
 
     /// Returns the ranges of all shards, ascending.

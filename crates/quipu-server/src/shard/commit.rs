@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Effect, Input, Message, Publication, Site, SnapshotStep, Wal};
-use quipu_store::{Mode, Rope};
+use quipu_store::{Mode, Rope, SiteNames};
 
 use super::Shard;
 use super::backlog::max_unsynced;
@@ -280,6 +280,7 @@ impl Shard {
         self.site.expect_link(self.links.has_connection());
         self.set_time(global);
         self.log_clock_events();
+        self.share_long_names(&global.config);
         // Keys that have just expired are reported before they are removed.
         self.report_expired(global);
         let snapshots = self.wal.disk().snapshots();
@@ -297,6 +298,14 @@ impl Shard {
         let reads_backlog = !self.is_current && self.nats().is_some_and(|session| !session.is_over());
         self.lag.tick(&self.site, self.deciding_site(), reads_backlog, steady());
         self.free_frames();
+    }
+
+    fn share_long_names(&mut self, config: &Config) {
+        let may_write = !self.site.is_clock_unverified() && self.refusal(config, true, false).is_none();
+        if let Some(name) = config.site.as_ref().filter(|_| may_write) {
+            SiteNames::declare(&mut self.site.store, name);
+        }
+        self.logger.read_names(&self.site.store);
     }
 
     fn log_disk_problems(&mut self) {

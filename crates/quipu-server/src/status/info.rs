@@ -83,7 +83,8 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
             write(server, &mut info);
         }
     }
-    if as_sentinel { info.0.replacen("redis_mode:standalone", "redis_mode:sentinel", 1) } else { info.0 }
+    let text = server.shards.long_names().spell_out(info.0);
+    if as_sentinel { text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1) } else { text }
 }
 
 /// The text of `INFO`. Writing to a string does not fail.

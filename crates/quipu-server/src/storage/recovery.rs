@@ -62,9 +62,6 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     if has_open_metrics && !config.is_local() {
         notes.push(OPEN_METRICS_WARNING.to_owned());
     }
-    if me.node.as_str() != site {
-        notes.push(format!("{site} is a long name: lists of sites show it as {}", me.node));
-    }
     if is_torn {
         // The writer removes the evidence.
         let marked = data_dir::mark_behind(&files, true);

@@ -6,8 +6,8 @@ use crate::database::{Database, key_at};
 use crate::format::{HOMES, MODES, REMOVALS};
 use crate::mode::{Mode, prefix_of};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
-use crate::store::Store;
 use crate::store::chain::begin_chain;
+use crate::store::{SiteNames, Store};
 use crate::types::chain::ELECTED;
 
 const NO_MODE: &str =
@@ -55,7 +55,8 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
     if is(site, "auto") && member(store, site).is_err() {
         return if forced { Err(ErrorReply::new(NO_FORCE)) } else { elect(store, prefix) };
     }
-    let site = if is(site, "none") { "" } else { member(store, site)? };
+    let site = if is(site, "none") { NodeName::new("") } else { member(store, site)? };
+    let site = site.as_str();
     if !forced {
         check_new_home(store, site)?;
     } else if is_elected(store, prefix) {
@@ -80,7 +81,8 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
 
 /// Asks the leader to hand over to another voter.
 fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
-    let site = member(store, site)?;
+    let name = member(store, site)?;
+    let site = name.as_str();
     let chain =
         store.homes.chain().filter(|_| is_elected(store, prefix)).ok_or(ErrorReply::new(NOT_ELECTED))?;
     if !chain.voters.iter().any(|voter| voter.name.as_str() == site) {
@@ -92,7 +94,7 @@ fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
         return Err(format!("ERR {site} is not linked to the leader").into());
     }
     store.peers.check_clock(site)?;
-    store.homes.note_successor(NodeName::new(site));
+    store.homes.note_successor(name);
     Ok(())
 }
 
@@ -165,13 +167,16 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 /// Returns each prefix with its home, as `QUIPU.HOME` names them.
-fn list(store: &Store) -> Vec<(&[u8], &str)> {
+fn list(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
+    let mut long_names = SiteNames::default();
+    long_names.read(store);
     let name = |site| match site {
         "" => "NONE",
         ELECTED => "AUTO",
         site => site,
     };
-    store.homes.all().iter().map(|(prefix, home)| (shown(prefix), name(&home.site))).collect()
+    let homes = store.homes.all().iter();
+    homes.map(|(prefix, home)| (shown(prefix), long_names.spell_out(name(&home.site)).into_bytes())).collect()
 }
 
 const fn shown(prefix: &[u8]) -> &[u8] {
@@ -179,9 +184,9 @@ const fn shown(prefix: &[u8]) -> &[u8] {
 }
 
 /// Returns the name of a site, if it is a member.
-fn member<'a>(store: &Store, site: &'a [u8]) -> Result<&'a str> {
-    // Fields that begin with a zero byte are not sites.
-    let is_member = site.first().is_some_and(|byte| *byte != 0) && store.reserved_field(site).is_some();
-    let name = std::str::from_utf8(site).ok().filter(|_| is_member);
+fn member(store: &Store, site: &[u8]) -> Result<NodeName> {
+    // The empty field is not a site.
+    let name = std::str::from_utf8(site).ok().filter(|name| !name.is_empty()).map(NodeName::new);
+    let name = name.filter(|name| store.reserved_field(name.as_str().as_bytes()).is_some());
     name.ok_or(ErrorReply::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
 }

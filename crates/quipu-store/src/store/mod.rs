@@ -13,7 +13,7 @@
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
-//! - `modes.rs`: the consistency mode of each key.
+//! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
@@ -38,6 +38,7 @@ mod replay;
 mod replication;
 mod save;
 pub(crate) mod scripts;
+mod site_names;
 mod snapshot;
 mod sums;
 mod tracking;
@@ -74,6 +75,7 @@ pub(crate) use replay::is_held;
 pub use replication::Receipt;
 use save::Save;
 use scripts::{ScriptSource, Scripts};
+pub use site_names::SiteNames;
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};

@@ -338,15 +338,30 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo.example.com", &paris);
     let mut client = paris.client();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"~"));
+    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo.example.com\""));
     tokyo.kill();
     client.until("QUIPU.FORGET tokyo.example.com", |reply| reply == ":1");
     tokyo.restart();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"~"));
+    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo.example.com\""));
     tokyo.stop();
     (tokyo.name, tokyo.options) = ("tokyo".to_owned(), "--rename".to_owned());
     tokyo.restart();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\"") && !members.contains("\"~"));
+    client.until("QUIPU.MEMBERS", |members| {
+        members.contains("\"tokyo\"") && !members.contains("\"tokyo.example.com\"")
+    });
+}
+
+#[test]
+fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
+    let first = Site::start("checkout-prod-quipu-0", "");
+    let second = Site::join("checkout-prod-quipu-1", &first);
+    let mut client = first.client();
+    client.until("QUIPU.MEMBERS", |members| members.matches("checkout-prod-quipu-").count() == 2);
+    client.expect(&[("QUIPU.HOME * checkout-prod-quipu-1", "+OK")]);
+    second.client().until("QUIPU.HOME", |homes| homes == "*[*[\"*\" \"checkout-prod-quipu-1\"]]");
+    assert!(!client.call("INFO replication").contains('~'));
+    drop(second);
+    first.until_reported("the home checkout-prod-quipu-1 is unreachable");
 }
 
 #[test]

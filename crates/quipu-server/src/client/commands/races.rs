@@ -13,7 +13,7 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
         [option] if is(option, "reset") => reset(server),
         _ => return Err("ERR syntax error: the only option of QUIPU.RACES is RESET".into()),
     }
-    let now = server.now();
+    let (now, long_names) = (server.now(), server.shards.long_names());
     Ok(Response::array(races.into_iter().map(|race| {
         map!(
             "prefix" => race.prefix,
@@ -21,7 +21,7 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
             "count" => race.count,
             "key" => race.key,
             "member" => race.member,
-            "site" => race.site.as_str(),
+            "site" => long_names.spell_out(race.site.as_str()),
             "age-ms" => now.saturating_sub(race.time),
         )
     })))

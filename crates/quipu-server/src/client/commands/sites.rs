@@ -21,6 +21,7 @@ const NO_MAJORITY: &str = "ERR the removal of a voter needs a leader: restart a 
 
 /// Lists the name, address and state of each site, for each shard.
 pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+    let long_names = server.shards.long_names();
     let lists = in_each_shard(server, session, range, |shard, global| {
         shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
         let describe = |(name, address): (String, String)| {
@@ -30,7 +31,7 @@ pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _:
                 _ if shard.site.only_reads() => "in the log",
                 _ => "away",
             };
-            array![name, SharedLog::direct(&address), state]
+            array![long_names.spell_out(name), SharedLog::direct(&address), state]
         };
         Ok(shard.site.members().into_iter().map(describe).collect::<Vec<_>>())
     })?;

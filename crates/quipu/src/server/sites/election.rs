@@ -3,6 +3,7 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use quipu_server::NodeName;
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -13,6 +14,11 @@ use crate::terminal::present;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Returns true if two names are equal, or one is long and the other its hash.
+fn is_same_site(one: &str, other: &str) -> bool {
+    NodeName::new(one) == NodeName::new(other)
+}
 
 /// One site's view of the election in one range of keys, or in all keys.
 #[derive(Debug, PartialEq, Eq)]
@@ -54,7 +60,7 @@ impl Election {
     }
 
     pub(super) fn has_voter(&self, site: &str) -> bool {
-        self.voters.iter().any(|voter| voter == site)
+        self.voters.iter().any(|voter| is_same_site(voter, site))
     }
 
     /// Returns true if there are too few voters to survive the loss of one.
@@ -65,8 +71,8 @@ impl Election {
     /// Returns the part that a member has in this election.
     pub(super) fn role_of(&self, site: &str) -> &'static str {
         match self.leader.as_deref() {
-            Some(leader) if leader == site => "leader",
-            _ if self.witnesses.iter().any(|witness| witness == site) => "witness",
+            Some(leader) if is_same_site(leader, site) => "leader",
+            _ if self.witnesses.iter().any(|witness| is_same_site(witness, site)) => "witness",
             _ if self.has_voter(site) => "voter",
             _ => "non-voter",
         }

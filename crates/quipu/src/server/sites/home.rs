@@ -183,7 +183,7 @@ impl HomeCommand {
     fn hand_over(&self, prefix: &str, site: &str) -> Result<Vec<Election>, Exit> {
         let server = &self.access;
         server.call(&["QUIPU.HOME", prefix, AUTO, site]).map_err(|error| refusal(server, &error, site))?;
-        let leads = |election: &Election| election.leader.as_deref() == Some(site);
+        let leads = |election: &Election| election.role_of(site) == "leader";
         wait_for_elections(server, &format!("{site} has not taken over"), &leads)
     }
 
