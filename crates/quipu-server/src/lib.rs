@@ -125,7 +125,9 @@ pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
 pub use quipu_site::data_dir::{Lost, Repaired};
-pub use quipu_store::{ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, presets};
+pub use quipu_store::{
+    ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, prefix_warning, presets,
+};
 use server::Server;
 pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};

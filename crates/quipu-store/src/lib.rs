@@ -110,7 +110,7 @@ pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::{Keyspace, PREFETCHED};
-pub use mode::{Mode, prefix_of};
+pub use mode::{Mode, prefix_of, prefix_warning};
 pub use notifications::raise_expired;
 pub use number::parse_integer;
 pub use presets::{Preset, presets};

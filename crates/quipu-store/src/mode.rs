@@ -45,6 +45,17 @@ impl FromStr for Mode {
     }
 }
 
+/// Returns a warning if a prefix looks like a pattern. Its characters have no special meaning.
+pub fn prefix_warning(prefix: &[u8]) -> Option<String> {
+    let at = prefix.iter().position(|byte| b"*?[".contains(byte))?;
+    Some(format!(
+        "`{}` is a prefix, not a pattern: it matches only keys that contain this `{}`; `{}` matches all that begin so",
+        String::from_utf8_lossy(prefix),
+        char::from(prefix[at]),
+        String::from_utf8_lossy(&prefix[..at])
+    ))
+}
+
 /// Returns the prefix that a user means. A final `*`, as in `cart:*` or `*`, stands for the rest of the key.
 pub fn prefix_of(pattern: &[u8]) -> &[u8] {
     pattern.strip_suffix(b"*").unwrap_or(pattern)

@@ -1,6 +1,7 @@
 //! `quipu serve`: the server.
 
 mod directives;
+mod encoding;
 mod failover;
 mod file;
 mod help;

@@ -169,6 +169,36 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
 }
 
 #[test]
+fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    let path = dir.0.join("redis.conf");
+    // Latin-1, and GBK with a backslash as the second byte of a character.
+    let text =
+        |clients: &[u8]| [b"# Gr\xf6\xdfe\nmaxclients ", clients, b" # \xd7\xee\xb4\xf3\x95\x5c\n"].concat();
+    fs::write(&path, text(b"5")).unwrap();
+    let mut server = Process::serve(&dir, &format!("redis.conf --port {port}"));
+    let mut client = server.client(port);
+    expect_settings(&mut client, &[("maxclients", "5")]);
+    client.expect(&[("CONFIG SET maxclients 6", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    assert_eq!(fs::read(&path).unwrap(), text(b"6"));
+
+    fs::write(&path, b"# first\nrequirepass Gr\xf6\xdfe\n").unwrap();
+    assert!(refusal(&dir, "redis.conf").contains("line 2: only comments can have another encoding"));
+}
+
+#[test]
+fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
+    let (dir, port) = (TempDir::new(), free_ports());
+    write(&dir, "redis.conf", &format!("port {port}\ncores 2\nmaxmemory 1000mb\n"));
+    let mut server = Process::serve(&dir, "redis.conf");
+    server.client(port).expect(&[("CONFIG SET maxmemory 600000000", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    server.stop();
+    let mut server = Process::serve(&dir, "redis.conf");
+    expect_settings(&mut server.client(port), &[("maxmemory", "600000000")]);
+    server.stop();
+}
+
+#[test]
 fn a_hangup_does_not_end_the_server() {
     for options in ["", "--cores 2"] {
         let (dir, port) = (TempDir::new(), free_ports());

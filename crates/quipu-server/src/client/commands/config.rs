@@ -80,11 +80,22 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
     OK
 }
 
+/// Returns a setting as the file must have it. The processes of a machine divide that file's `maxmemory`.
+fn value_in_file(server: &Server, name: &str) -> Option<String> {
+    let config = &server.global.config;
+    match &config.ranges {
+        Some(holding) if name == "maxmemory" => {
+            Some(config.max_memory.saturating_mul(holding.processes.len() as u64).to_string())
+        }
+        _ => read(server, name),
+    }
+}
+
 /// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also
 /// writes the users.
 pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     let file = server.global.config.file.as_ref().ok_or("ERR The server is running without a config file")?;
-    let current = |name: &String| Some((name.clone(), read(server, name)?));
+    let current = |name: &String| Some((name.clone(), value_in_file(server, name)?));
     let settings: Vec<_> = server.tunables.changed.iter().filter_map(current).collect();
     let users = server.changed_user_lines();
     if users.is_some() && !file.has_all_users {

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use quipu_server::{fits, split_args};
 
 use super::directives::canonical;
+use super::encoding;
 use crate::commands::read_text;
 use crate::exit::Exit;
 
@@ -138,10 +139,17 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
 }
 
 fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
-    let text = read_text(path)?;
+    let text = read_text(path).or_else(|error| {
+        let is_other_text = |bytes: &Vec<u8>| !bytes.contains(&0) && str::from_utf8(bytes).is_err();
+        fs::read(path).ok().filter(is_other_text).map(|bytes| encoding::decode(&bytes)).ok_or(error)
+    })?;
     let lines = (1..).zip(text.lines()).map(|(number, text)| {
         let file = Some(path.to_owned());
         match parse(text) {
+            Ok(Some(line)) if encoding::has_raw_bytes(&line.name) || encoding::has_raw_bytes(&line.value) => {
+                Err(Line { file, number, ..line }
+                    .error("only comments can have another encoding: save the file as UTF-8"))
+            }
             Ok(line) => Ok(line.map(|line| Line { file, number, ..line })),
             Err(problem) => Err(Line { file, number, ..Line::default() }.error(problem)),
         }
@@ -155,14 +163,18 @@ pub(super) fn write(path: &Path, settings: &[(String, String)], users: Option<&s
         return Err(io::Error::other(format!("the value of {name} has a line break")));
     }
     let path = fs::canonicalize(path)?;
-    let mut text = changed(&fs::read_to_string(&path)?, settings);
+    let bytes = fs::read(&path)?;
+    if bytes.contains(&0) {
+        return Err(io::Error::other("only a file in UTF-8 can be rewritten, not one in UTF-16"));
+    }
+    let mut text = changed(&encoding::decode(&bytes), settings);
     if let Some(users) = users {
         text = without_users(&text) + users;
     }
     let new = path.with_extension("new");
     // The file may hold passwords.
     let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
-    file.write_all(text.as_bytes())?;
+    file.write_all(&encoding::encode(&text))?;
     file.set_permissions(fs::metadata(&path)?.permissions())?;
     file.sync_all()?;
     fs::rename(new, path)

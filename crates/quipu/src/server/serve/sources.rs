@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use clap::{ArgAction, CommandFactory, Parser};
-use quipu_server::{Config, LegacyCredentials, SettingsFile, split_args};
+use quipu_server::{Config, LegacyCredentials, SettingsFile, prefix_warning, split_args};
 
 use super::Settings;
 use super::directives::{self, Treatment};
@@ -85,6 +85,7 @@ pub(super) fn combine(
     refuse_redis_data(&config.data, &lines)?;
     let mut warnings = sorted.warnings;
     warnings.extend(value(settings.maxmemory.clone()).and_then(Memory::warning));
+    warnings.extend(config.modes.iter().filter_map(|(prefix, _)| prefix_warning(prefix)));
     if !sorted.ignored.is_empty() {
         warnings.push(format!("these settings have no effect on this server: {}", sorted.ignored.join(", ")));
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::{Mode, Preset, prefix_of, presets};
+use quipu_server::{Mode, Preset, prefix_of, prefix_warning, presets};
 use serde_json::json;
 
 use super::election::{Election, elections, wait_for_elections};
@@ -89,6 +89,7 @@ impl HomeCommand {
             if name.contains(',') {
                 complain(format!("`{name}` is one prefix: repeat --prefix for several"));
             }
+            prefix_warning(name.as_bytes()).into_iter().for_each(complain);
             let keys = if name.is_empty() { "all other keys".to_owned() } else { format!("{name}*") };
             changes.extend(self.change_home(if name.is_empty() { "*" } else { &name }, &keys)?);
             if let Some(mode) = self.mode.as_deref().map(str::to_ascii_lowercase) {

@@ -81,6 +81,7 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     let (code, message) = home(&tokyo, "--for celery,unheard-of");
     assert!(code == Some(254) && message.contains("`unheard-of`"), "{message}");
     assert_eq!(home(&tokyo, "--prefix a").0, Some(254));
+    assert!(home(&tokyo, "--prefix user:*:id --mode strong").1.contains("is a prefix, not a pattern"));
 }
 
 #[test]
