@@ -20,12 +20,13 @@
 //! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact forms of small collections. `write.rs`:
 //!   writing files and streams.
 //! - `text.rs`: lengths and texts.
-//! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files.
+//! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: one file from several.
 
 mod checksum;
 mod dump;
 mod hll;
 mod input;
+mod join;
 mod packs;
 mod reader;
 mod stream;
@@ -36,6 +37,7 @@ mod write;
 pub use dump::{libraries, open_dump, seal_dump, seal_libraries};
 pub use hll::{REGISTERS, hash_for_hll, read_hll, write_hll};
 pub use input::{Error, Input};
+pub use join::join;
 pub use reader::{Item, Piece, Reader};
 pub use stream::{Group, Id, Pending, Stream};
 pub use text::{put_number, put_text};

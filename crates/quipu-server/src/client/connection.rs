@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use quipu_store::{Output, SharedBytes};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::task::yield_now;
+use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{sleep, timeout};
 
 use super::admission::wait_for_room;
+use super::export;
 use super::fan_out::expected_range;
 use super::pipeline::{OUTPUT, Stop, execute};
 use super::session::Session;
@@ -250,9 +251,9 @@ impl<'a> Connection<'a> {
                     wait_for_room(self.server).await;
                     self.set_time()?;
                 }
-                Stop::Wait(range, wait_for, millis) => {
-                    if let Some(file) = self.reply_after(range, &wait_for, millis).await? {
-                        self.send_file(file).await?;
+                Stop::Wait(range, wait_for, millis) => self.reply_after(range, &wait_for, millis).await?,
+                Stop::Saves(saves, sends) => {
+                    if self.reply_after_saves(saves, sends).await? {
                         return Ok(None);
                     }
                 }
@@ -319,15 +320,53 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Waits for a condition, and writes the reply. Returns a file that must follow it.
-    async fn reply_after(&mut self, range: u16, wait_for: &WaitFor, millis: u64) -> io::Result<Option<File>> {
+    /// Waits for a condition, and writes the reply.
+    async fn reply_after(&mut self, range: u16, wait_for: &WaitFor, millis: u64) -> io::Result<()> {
         self.send_all().await?;
         let shard = &ShardHandle::new(self.server, range);
         let block = self.wait(shard, wait_for, millis).await?;
         if let Some(millis) = shard.get().ok().and_then(|mut shard| wait_for.withdraw(&mut shard)) {
             self.wait(shard, wait_for, millis).await?;
         }
-        Ok(self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block))
+        self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block);
+        Ok(())
+    }
+
+    /// Waits for the saves of shards, and writes the reply. Returns true if it has sent a file, which ends the
+    /// connection.
+    async fn reply_after_saves(&mut self, saves: Vec<(u16, u64)>, sends: bool) -> io::Result<bool> {
+        self.send_all().await?;
+        let mut files = Vec::new();
+        for (range, number) in saves {
+            let shard = ShardHandle::new(self.server, range);
+            // `CLIENT UNBLOCK` cannot end a save.
+            while shard.get().is_ok_and(|shard| !shard.saves.has_ended(number)) {
+                self.wait(&shard, &WaitFor::Saved(number), 0).await?;
+            }
+            files.push(shard.get().map_err(io::Error::from).and_then(|it| it.saves.open(it.directory())));
+        }
+        let file = match files.into_iter().collect::<io::Result<Vec<_>>>() {
+            Ok(_) if !sends => Ok(None),
+            Ok(mut files) if files.len() == 1 => Ok(files.pop()),
+            Ok(files) => {
+                let directory = self.server.borrow().shards.first().directory().to_owned();
+                let (files, client) =
+                    (files.into_iter().map(|(file, _)| file).collect(), self.session.client().id);
+                spawn_blocking(move || export::joined(files, &directory, client)).await?.map(Some)
+            }
+            Err(error) => Err(error),
+        };
+        match file {
+            Ok(Some((file, size))) => {
+                self.session.out().bytes.extend(format!("${size}\r\n").into_bytes());
+                return self.send_file(file).await.map(|()| true);
+            }
+            Ok(None) => self.session.out().status("OK"),
+            Err(error) => self.session.out().error(&format!("ERR cannot save: {error}")),
+        }
+        self.session.end_late_reply();
+        self.session.hand_over(&mut self.server.borrow_mut(), self.outgoing);
+        Ok(false)
     }
 
     /// Waits for a condition, the timeout or `CLIENT UNBLOCK`. Fails if the client disconnects.

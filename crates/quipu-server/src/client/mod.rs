@@ -4,7 +4,7 @@
 //! 2. `pipeline.rs` parses commands for `session.rs`, which has a `transaction.rs` and `subscriptions.rs`.
 //! 3. `admission.rs` refuses or delays it. `fan_out.rs` chooses its shards.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
-//! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes.
+//! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes. `export.rs` makes RDB files.
 //!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`,
 //! `registry`, `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
@@ -12,6 +12,7 @@
 mod admission;
 pub(crate) mod commands;
 pub(crate) mod connection;
+mod export;
 mod fan_out;
 pub(crate) mod listen;
 mod pipeline;

@@ -19,6 +19,7 @@ use quipu_store::{CommandSpec, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::commands;
+use super::export::ExportFilter;
 use super::pipeline::{OUTPUT, Stop};
 use super::subscriptions::{SubscriptionCall, Subscriptions};
 use super::transaction::{Queued, Transaction};
@@ -106,6 +107,7 @@ pub(crate) struct Session {
     gets_messages: bool,
     /// True after `PSYNC`, which only replicas call.
     is_replica: bool,
+    pub(super) export_filter: ExportFilter,
     purpose: Purpose,
     /// The last command, if it was one of the store, and its name as the client wrote it.
     last: Option<&'static CommandSpec>,
@@ -133,6 +135,7 @@ impl Session {
             reads_here: false,
             gets_messages: true,
             is_replica: false,
+            export_filter: ExportFilter::All,
             purpose: Purpose::Unknown,
             last: None,
             spelling: Vec::new(),
@@ -384,7 +387,7 @@ impl Session {
     }
 
     /// Completes the reply to a command that has waited. It is the only one in the buffer.
-    fn end_late_reply(&mut self) {
+    pub(super) fn end_late_reply(&mut self) {
         self.suppress_reply(0);
         if self.out.is_full() {
             self.out.discard_from(0);
@@ -416,6 +419,13 @@ impl Session {
         } else {
             self.stop = Some(Stop::Wait(shard.range(), wait_for, millis));
         }
+    }
+
+    /// Saves all shards, and replies when they are done. With `sends`, the client gets one file with all keys.
+    pub(super) fn save_all(&mut self, shards: &mut Shards, sends: bool) {
+        let saves =
+            shards.iter_mut().map(|shard| (shard.range(), shard.saves.request(&mut shard.site.store)));
+        self.stop = Some(Stop::Saves(saves.collect(), sends));
     }
 
     /// Resets the session, and removes everything of it from the server except the client's entry.

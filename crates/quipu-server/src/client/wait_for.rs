@@ -1,6 +1,5 @@
 //! The conditions that a command can wait for.
 
-use std::fs::File;
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
@@ -40,8 +39,6 @@ pub(crate) enum WaitFor {
     Element(u64),
     /// The save with this number has ended.
     Saved(u64),
-    /// The save with this number has ended, and its client gets the file.
-    Sent(u64),
     /// This site no longer follows a Redis.
     Independent(Arc<FollowProgress>),
 }
@@ -56,7 +53,7 @@ impl WaitFor {
             }
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
-            Self::Saved(number) | Self::Sent(number) => shard.saves.has_ended(*number),
+            Self::Saved(number) => shard.saves.has_ended(*number),
             Self::Independent(_) => global.migration.following().is_none(),
         }
     }
@@ -79,8 +76,8 @@ impl WaitFor {
         Some(if shard.site.awaits_elected_home(number) { LATE_ELECTED_ANSWER } else { LATE_ANSWER })
     }
 
-    /// Writes the reply, once the condition holds or the time is over. Returns a file that must follow it.
-    pub(super) fn answer(&self, shard: &Shard, out: &mut Writer) -> Option<File> {
+    /// Writes the reply, once the condition holds or the time is over.
+    pub(super) fn answer(&self, shard: &Shard, out: &mut Writer) {
         match self {
             Self::Sites { position, .. } => out.integer(sites_with(shard, *position)),
             Self::Synced { position, .. } => {
@@ -89,13 +86,6 @@ impl WaitFor {
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
             }
-            Self::Sent(_) => match shard.saves.open(shard.directory()) {
-                Ok((file, size)) => {
-                    out.bytes.extend(format!("${size}\r\n").into_bytes());
-                    return Some(file);
-                }
-                Err(error) => out.error(&format!("ERR cannot save: {error}")),
-            },
             Self::Saved(_) if let Some(error) = shard.saves.problem() => {
                 out.error(&format!("ERR cannot save: {error}"));
             }
@@ -112,7 +102,6 @@ impl WaitFor {
                 Some(Err(error)) => out.error(&error),
             },
         }
-        None
     }
 }
 

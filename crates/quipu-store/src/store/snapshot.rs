@@ -242,6 +242,13 @@ impl Store {
         self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries())));
     }
 
+    /// Returns the libraries of functions, for [`quipu_rdb::Writer::add`].
+    pub fn save_libraries(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.libraries().codes().for_each(|code| quipu_rdb::put_library(&mut bytes, code));
+        bytes
+    }
+
     /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last
     /// one. `None` without a save. Skipped keys count too, so a chunk can be shorter or empty.
     pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {

@@ -56,6 +56,34 @@ impl Drop for Machine {
     }
 }
 
+#[test]
+fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
+    let machine = Machine::start("--ranges 3");
+    let mut client = machine.client(0);
+    let library = "\"#!lua name=shop\\nredis.register_function('f', function() end)\"";
+    client.expect(&[(&format!("FUNCTION LOAD {library}"), "\"shop\"")]);
+    for key in KEYS {
+        client.expect(&[(&format!("SET {key} value"), "+OK")]);
+    }
+    for (filter, counts) in
+        [("rdb-only 1", [3, 1]), ("rdb-filter-only functions", [0, 1]), ("rdb-filter-only ''", [0, 0])]
+    {
+        let mut client = machine.client(0);
+        client.expect(&[(&format!("REPLCONF {filter}"), "+OK")]);
+        client.send(b"SYNC\r\n");
+        let file = client.rest();
+        assert_eq!(["value", "name=shop"].map(|part| file.matches(part).count()), counts, "{filter}");
+    }
+    let id = client.call("CLUSTER MYID");
+    client.expect(&[
+        ("SAVE", "+OK"),
+        (&format!("CLUSTER REPLICAS {id}"), "*[]"),
+        (&format!("CLUSTER COUNT-FAILURE-REPORTS {id}"), ":0"),
+        ("CLUSTER SLAVES nobody", "-ERR Unknown node nobody"),
+        ("CLUSTER LINKS", "*[]"),
+    ]);
+}
+
 fn terminate(process: u32) {
     assert!(Command::new("kill").arg(process.to_string()).status().unwrap().success());
 }

@@ -2,7 +2,7 @@
 
 use quipu_store::{matching_keys, parse_integer};
 
-use super::{OK, Response, Result, array, map};
+use super::{OK, Response, Result, array, map, text};
 use crate::client::session::Session;
 use crate::cluster::route::Node;
 use crate::server::Server;
@@ -11,9 +11,14 @@ use crate::slots::{Range, SLOTS, slot};
 /// The error of a Redis without a cluster. Clients then send all commands to this server.
 const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
+/// Fails unless the keys are sharded.
+pub(super) fn require(server: &Server) -> Result<()> {
+    server.ranges.as_ref().map(drop).ok_or(NO_CLUSTER.into())
+}
+
 /// Refuses the commands that configure a Redis Cluster.
 pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    require(server)?;
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
@@ -76,16 +81,48 @@ fn describe(Node { id, host, port, .. }: &Node, role: &str) -> Response {
     }
 }
 
-/// `CLUSTER NODES`: a line for each server. There are no ports between servers, so these are 0.
-pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let line = |NodeEntry { node: Node { host, port, id, is_me }, ranges, instead_of }| {
-        let me = if is_me { "myself," } else { "" };
+impl NodeEntry {
+    /// Returns the line of `CLUSTER NODES`. There are no ports between servers, so these are 0.
+    fn line(&self) -> String {
+        let Self { node: Node { host, port, id, is_me }, ranges, instead_of } = self;
+        let me = if *is_me { "myself," } else { "" };
         let role = if ranges.is_empty() { format!("slave {instead_of}") } else { "master -".to_owned() };
         let slots: Vec<_> =
-            ranges.into_iter().map(bounds).map(|[first, last]| format!(" {first}-{last}")).collect();
-        format!("{id} {host}:{port}@0 {me}{role} 0 0 1 connected{}\n", slots.concat())
-    };
-    Ok(Response::Text(by_server(nodes(server, session)?).into_iter().map(line).collect()))
+            ranges.iter().copied().map(bounds).map(|[first, last]| format!(" {first}-{last}")).collect();
+        format!("{id} {host}:{port}@0 {me}{role} 0 0 1 connected{}", slots.concat())
+    }
+}
+
+/// `CLUSTER NODES`: a line for each server.
+pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(Response::Text(by_server(nodes(server, session)?).iter().map(|entry| entry.line() + "\n").collect()))
+}
+
+/// `CLUSTER REPLICAS`: the lines of a server's reserves.
+pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let entries = by_server(nodes(server, session)?);
+    let master = entry_of(&entries, args[0])?;
+    if master.ranges.is_empty() {
+        return Err("ERR The specified node is not a master".into());
+    }
+    let reserves =
+        entries.iter().filter(|entry| entry.ranges.is_empty() && entry.instead_of == master.node.id);
+    Ok(Response::array(reserves.map(NodeEntry::line)))
+}
+
+pub(super) fn failure_reports(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    entry_of(&by_server(nodes(server, session)?), args[0])?;
+    Ok(0_i64.into())
+}
+
+pub(super) fn links(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    require(server)?;
+    Ok(Response::Array(Vec::new()))
+}
+
+fn entry_of<'a>(entries: &'a [NodeEntry], id: &[u8]) -> Result<&'a NodeEntry> {
+    let entry = entries.iter().find(|entry| entry.node.id.as_bytes() == id);
+    Ok(entry.ok_or_else(|| format!("ERR Unknown node {}", text(id)))?)
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
@@ -116,24 +153,24 @@ pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]])
 }
 
 pub(super) fn keyslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    require(server)?;
     Ok(slot(args[0]).into())
 }
 
 /// `ASKING`: has no effect, because both servers of a moving range accept commands, and none replies `ASK`.
 pub(super) fn asking(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    require(server)?;
     OK
 }
 
 pub(super) fn countkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    require(server)?;
     let slot = valid_slot(integer(args[0])?).ok_or("ERR Invalid slot")?;
     Ok(keys_in_slot(server, slot).len().into())
 }
 
 pub(super) fn getkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    require(server)?;
     let valid = valid_slot(integer(args[0])?).zip(usize::try_from(integer(args[1])?).ok());
     let (slot, count) = valid.ok_or("ERR Invalid slot or number of keys")?;
     Ok(Response::array(keys_in_slot(server, slot).into_iter().take(count)))

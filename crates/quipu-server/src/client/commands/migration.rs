@@ -7,6 +7,7 @@ use quipu_store::Output;
 
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::acl::DEFAULT;
+use crate::client::export::{self, ExportFilter};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::url::Location;
@@ -15,17 +16,10 @@ use crate::migration::source::Source;
 use crate::migration::state::{Following, take_interruption};
 use crate::net::remote::Remote;
 use crate::server::{Server, sentinel};
-use crate::shard::Shard;
 
-fn request_save(shard: &mut Shard) -> u64 {
-    shard.saves.request(&mut shard.site.store)
-}
-
-/// Replies when `dump.rdb` is complete. Other clients are served meanwhile.
-pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
-    let number = request_save(shard);
-    session.wait(shard, global, WaitFor::Saved(number), 0);
+/// Replies when the `dump.rdb` of each shard is complete. Other clients are served meanwhile.
+pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    session.save_all(&mut server.shards, false);
     Ok(Response::Written)
 }
 
@@ -38,7 +32,8 @@ pub(super) fn bgsave(server: &mut Server, _: &mut Session, range: u16, options: 
         [option] if is(option, "schedule") => "Background saving scheduled",
         _ => return Err(SYNTAX.into()),
     };
-    request_save(server.shard_mut(range)?.0);
+    let (shard, _) = server.shard_mut(range)?;
+    shard.saves.request(&mut shard.site.store);
     Ok(Response::status(status))
 }
 
@@ -47,14 +42,22 @@ pub(super) fn lastsave(server: &mut Server, _: &mut Session, range: u16, _: &[&[
 }
 
 /// Sends the content as an RDB file, for `redis-cli --rdb`.
-pub(super) fn sync(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.is_replica() {
         // It would copy the content again and again, because no changes follow.
         return Err("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into());
     }
-    let (shard, global) = server.shard_mut(range)?;
-    let number = request_save(shard);
-    session.wait(shard, global, WaitFor::Sent(number), 0);
+    let functions = match session.export_filter {
+        ExportFilter::All => {
+            session.save_all(&mut server.shards, true);
+            return Ok(Response::Written);
+        }
+        ExportFilter::Functions => Some(&server.shards.first().site.store),
+        ExportFilter::Nothing => None,
+    };
+    let file = export::without_keys(functions).map_err(|error| format!("ERR cannot save: {error}"))?;
+    session.out().bytes.extend([format!("${}\r\n", file.len()).into_bytes(), file].concat());
+    session.quit();
     Ok(Response::Written)
 }
 
@@ -65,12 +68,20 @@ pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Resul
 }
 
 /// Accepts the options that `redis-cli --rdb` and replicas send before they ask for an RDB file.
-pub(super) fn replconf(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let (options, []) = args.as_chunks::<2>() else { return Err(SYNTAX.into()) };
     for [name, value] in options {
-        let others = ["ack", "capa", "getack", "ip-address", "rdb-only", "rdb-filter-only"];
+        let others = ["ack", "capa", "getack", "ip-address", "rdb-only"];
         if is(name, "listening-port") {
             integer(value)?;
+        } else if is(name, "rdb-filter-only") {
+            session.export_filter = match value.trim_ascii() {
+                [] => ExportFilter::Nothing,
+                filter if is(filter, "functions") => ExportFilter::Functions,
+                filter => {
+                    return Err(format!("ERR Unsupported rdb-filter-only option: {}", text(filter)).into());
+                }
+            };
         } else if !others.iter().any(|known| is(name, known)) {
             return Err(format!("ERR Unrecognized REPLCONF option: {}", text(name)).into());
         }

@@ -1,7 +1,5 @@
 //! Clients that wait: for an element with `BLPOP` and its relatives, or for another condition.
 
-use std::fs::File;
-
 use quipu_site::{Place, SEVERAL, Task};
 use quipu_store::{Output, play};
 
@@ -52,26 +50,25 @@ impl Session {
         Ok(())
     }
 
-    /// Replies after a wait in a range. Returns a file that must follow.
+    /// Replies after a wait in a range.
     pub(in crate::client) fn answer(
         &mut self,
         server: &mut Server,
         range: u16,
         wait_for: &WaitFor,
         block: Block,
-    ) -> Option<File> {
+    ) {
         let start = self.out.bytes.len();
         let is_unblocked =
             |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
-        let file = if let Some(shard) = server.shards.get(range).filter(|shard| !is_unblocked(shard)) {
-            wait_for.answer(shard, &mut self.out)
+        if let Some(shard) = server.shards.get(range).filter(|shard| !is_unblocked(shard)) {
+            wait_for.answer(shard, &mut self.out);
         } else {
             // The key's range can have moved to another server.
             let key = self.request.as_ref().map(|request| &request.task.key[..]);
             let moved = server.misplaced(&self.client, key);
             self.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
-            None
-        };
+        }
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.note_error(error);
             if let Some(command) = commands::named(self.client.command().as_bytes()) {
@@ -80,7 +77,6 @@ impl Session {
         }
         self.end_request(server);
         self.end_late_reply();
-        file
     }
 
     /// Ends the request after its reply was written. If that exceeds the output limit, elements are put back.

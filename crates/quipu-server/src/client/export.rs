@@ -1,0 +1,35 @@
+//! RDB files for `SYNC` that are not the `dump.rdb` of one shard.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Seek};
+use std::path::Path;
+
+use quipu_rdb::{Writer, join};
+use quipu_store::Store;
+
+/// The content that a client has chosen with `REPLCONF rdb-filter-only`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum ExportFilter {
+    #[default]
+    All,
+    Functions,
+    Nothing,
+}
+
+/// Returns a file without keys, with the functions of a store if there is one.
+pub(super) fn without_keys(store: Option<&Store>) -> io::Result<Vec<u8>> {
+    let mut writer = Writer::new(Vec::new())?;
+    writer.add(&store.map(Store::save_libraries).unwrap_or_default())?;
+    writer.finish()
+}
+
+/// Joins the files of several shards into one without a name, and returns it with its size. It blocks.
+pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Result<(File, u64)> {
+    let path = directory.join(format!("export-{client}-unfinished"));
+    let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
+    fs::remove_file(path)?;
+    let mut file = join(files, BufWriter::new(file))?.into_inner()?;
+    let size = file.stream_position()?;
+    file.rewind()?;
+    Ok((file, size))
+}
