@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quipu_store::Store;
 
-use super::{Catalog, User, Users, user};
+use super::{Catalog, User, UserError, Users, user};
 use crate::config::Config;
 
 /// The field of the reserved key with the hash of the text that was read or written last, at any site.
@@ -43,7 +43,7 @@ pub(crate) struct Applied {
 }
 
 impl UserSource {
-    pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, String> {
+    pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, UserError> {
         if let Some(path) = &config.acl_file {
             return Self::file(catalog, path);
         }
@@ -56,10 +56,10 @@ impl UserSource {
         })
     }
 
-    pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, String> {
+    pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
+        let text =
+            std::fs::read_to_string(path).map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
         Ok(Self { kind: UserSourceKind::File, name: format!("`{name}`"), text, users })
     }
@@ -80,8 +80,8 @@ impl Applied {
     }
 }
 
-/// Reads the lines of a file. Returns all errors as one text.
-fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
+/// Reads the lines of a file. Fails with the errors of all lines.
+fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, UserError> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
@@ -98,7 +98,7 @@ fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<S
             errors.push(format!("WARNING: Duplicate user '{user}' found on line {number}. "));
         }
     }
-    if errors.is_empty() { Ok(users) } else { Err(errors.concat()) }
+    if errors.is_empty() { Ok(users) } else { Err(UserError::Invalid(errors)) }
 }
 
 /// Returns a line for each user.
@@ -180,7 +180,10 @@ mod tests {
     fn a_file_is_read_whole_or_not_at_all() {
         let users = parse(catalog(), "f", "user alice on nopass ~* +@all\n\nuser default off\r\n").unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
-        let errors = parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing").err().unwrap();
+        let errors = parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing")
+            .err()
+            .unwrap()
+            .to_string();
         for part in [
             "f:2 should start",
             "Duplicate user 'a' found on line 3",

@@ -5,10 +5,12 @@
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
+//! - `error.rs`: the errors of reading and changing users.
 //!
 //! Imports: `cluster`, `config`, `error`, `net`, `slots`.
 
 mod catalog;
+mod error;
 pub(crate) mod file;
 mod log;
 mod renames;
@@ -26,6 +28,7 @@ use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
 use crate::slots::Range;
 pub(crate) use catalog::Catalog;
+pub(crate) use error::UserError;
 pub(crate) use log::DenialLog;
 pub(crate) use renames::{Renames, Renaming};
 use selector::Attempt;

@@ -118,7 +118,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     // The new shard needs the rules for scripts.
     server.read_users();
     // An ACL file that has become invalid since the start must not prevent a move.
-    server.expect_users(range).unwrap_or_else(|problem| server.global.logger.warn(problem));
+    server.expect_users(range).unwrap_or_else(|error| server.global.logger.warn(error.to_string()));
     server.apply_event_filter();
     Ok(opened)
 }

@@ -144,7 +144,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     // Some changes of the WAL are only applied now. Clients must find them.
     let mut server = server.borrow_mut();
     server.tick(opened.range);
-    server.expect_users(opened.range).map_err(StartError::Users)
+    server.expect_users(opened.range).map_err(|error| StartError::Users(error.to_string()))
 }
 
 fn settings(config: &Config, port: u16, site: &str) -> Settings {

@@ -12,7 +12,7 @@ use quipu_site::Site;
 
 use super::Server;
 use crate::acl::file::{self, UserSource, UserSourceKind};
-use crate::acl::{DEFAULT, User, stored_users};
+use crate::acl::{DEFAULT, User, UserError, stored_users};
 use crate::registry::Client;
 
 /// The configured users of a range that has not taken them yet: it has no data, or cannot write.
@@ -49,7 +49,7 @@ impl Pending {
 
 impl Server {
     /// Reads the configured users for a range that has just been opened. They take effect at once.
-    pub(crate) fn expect_users(&mut self, range: u16) -> Result<(), String> {
+    pub(crate) fn expect_users(&mut self, range: u16) -> Result<(), UserError> {
         let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
         if source.kind == UserSourceKind::File
             && source.users.is_empty()
@@ -116,8 +116,8 @@ impl Server {
         }
     }
 
-    fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), String> {
-        let (site, source) = (&self.shard(range).map_err(|_| "the range has moved")?.site, &pending.source);
+    fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
+        let (site, source) = (&self.shards.get(range).ok_or(UserError::RangeMoved)?.site, &pending.source);
         if site.only_reads() {
             return Ok(());
         }
@@ -136,14 +136,14 @@ impl Server {
     }
 
     /// Replaces all users with those of the ACL file.
-    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
+    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
         self.replace_users(range, &UserSource::file(self.acl.catalog(), path)?)
     }
 
-    fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), String> {
+    fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
         let before = stored_users(
             self.acl.catalog(),
-            &self.shard(range).map_err(|_| "the range has moved")?.site.store,
+            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site.store,
         );
         let removed: Vec<_> = before.keys().filter(|name| !source.users.contains_key(*name)).collect();
         let kept = source.users.iter().map(|(name, user)| (&**name, Some(user)));
@@ -191,7 +191,7 @@ impl Server {
     }
 
     /// Makes the site's password the only one of `default`, if that user has passwords of its own.
-    pub(crate) fn apply_password(&mut self) -> Result<(), String> {
+    pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
         let stored = stored_users(self.acl.catalog(), &first.site.store).remove(DEFAULT);
         let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else { return Ok(()) };
@@ -200,7 +200,7 @@ impl Server {
     }
 
     /// Passes a changed `requirepass` on to `default`, if that user has the site's former one among its passwords.
-    fn follow_password(&mut self, range: u16) -> Result<(), String> {
+    fn follow_password(&mut self, range: u16) -> Result<(), UserError> {
         let Some(password) = &self.global.config.password else { return Ok(()) };
         let Some(site) = self.shards.get(range).map(|shard| &shard.site) else { return Ok(()) };
         let Some(mut default) = stored_users(self.acl.catalog(), &site.store).remove(DEFAULT) else {

@@ -6,7 +6,7 @@ use quipu_store::CommandSpec;
 use quipu_site::TopicKind;
 
 use super::Server;
-use crate::acl::{Acl, Denial, Occasion, User, denial_error, store_user};
+use crate::acl::{Acl, Denial, Occasion, User, UserError, denial_error, store_user};
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
@@ -85,10 +85,14 @@ impl Server {
         AclCheck::new(&mut self.acl, &self.global, now)
     }
 
-    /// Changes the users of a range, or removes those without rules, at all sites. Fails with a reply.
-    pub(crate) fn store_users(&mut self, range: u16, users: &[(&str, Option<&User>)]) -> Result<(), String> {
-        let shard = self.shards.get_mut(range).ok_or("CLUSTERDOWN the range has moved to another server")?;
-        shard.refusal(&self.global.config, true, false).map_or(Ok(()), Err)?;
+    /// Changes the users of a range, or removes those without rules, at all sites.
+    pub(crate) fn store_users(
+        &mut self,
+        range: u16,
+        users: &[(&str, Option<&User>)],
+    ) -> Result<(), UserError> {
+        let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
+        shard.refusal(&self.global.config, true, false).map(UserError::WritesRefused).map_or(Ok(()), Err)?;
         Self::check_format(&shard.site)?;
         for (name, user) in users {
             store_user(&mut shard.site.store, name, *user);
@@ -98,9 +102,9 @@ impl Server {
         Ok(())
     }
 
-    pub(super) fn check_format(site: &Site) -> Result<(), String> {
+    pub(super) fn check_format(site: &Site) -> Result<(), UserError> {
         if site.store.format() < FORMAT {
-            return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
+            return Err(UserError::OldFormat);
         }
         Ok(())
     }

@@ -58,7 +58,7 @@ fn change(server: &mut Server, args: &[&[u8]], before: &mut Vec<(String, String)
     }
     // This comes last, because it cannot be undone.
     if before.iter().any(|(name, _)| name == "requirepass") {
-        server.apply_password().map_err(|reason| failed("requirepass", &reason))?;
+        server.apply_password().map_err(|error| failed("requirepass", &error.to_string()))?;
     }
     Ok(())
 }
