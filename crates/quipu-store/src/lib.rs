@@ -124,7 +124,7 @@ pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,
     LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SiteNames,
-    Stale, Store, Ttl, Watches,
+    Stale, StaleKey, Store, Ttl, Watches,
 };
 pub use types::chain::{Chain, ELECTED, Position, Voter};
 pub use types::change::Home;

@@ -512,7 +512,15 @@ impl Session {
         self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
-            Push::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),
+            Push::Stale { keys, is_redirected } => {
+                let start = self.out.bytes.len();
+                self.deliver_stale(keys.as_deref(), *is_redirected);
+                if !self.forwarded.is_empty() {
+                    // The home may have read the key before this change. The client would keep a later reply.
+                    self.forwarded.defer(&mut self.out.bytes, start);
+                    self.forwarded.show_size(&self.client);
+                }
+            }
             Push::NoRedirect(client) if self.out.is_resp3 => {
                 self.out.push(2);
                 self.out.bulk(b"tracking-redir-broken");

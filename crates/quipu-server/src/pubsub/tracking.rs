@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quipu_store::{Stale, Store};
+use quipu_store::{Stale, StaleKey, Store};
 
 use crate::registry::{Buffer, Client, Clients, Push};
 
@@ -19,12 +19,15 @@ const MAX_BYTES: u64 = 256 << 20;
 /// The approximate memory of a prefix beside its bytes.
 const PREFIX_OVERHEAD: usize = 64;
 
+/// Returns the client that has changed a key, given the request to a home that has changed it, if any.
+pub(crate) type AuthorOf<'a> = dyn Fn(Option<u64>, &[u8]) -> Option<u64> + 'a;
+
 /// The clients that use tracking.
 pub(crate) struct Tracking {
     clients: BTreeMap<u64, TrackingMode>,
     /// The maximum number of keys that are remembered.
     max_keys: usize,
-    /// For clients that follow prefixes: the keys changed since the last commit, with their last writers.
+    /// For clients that follow prefixes: the keys changed since the last commit, each with its only writer.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
 }
 
@@ -146,6 +149,7 @@ impl Tracking {
     pub(crate) fn configure(&self, store: &mut Store) {
         if self.is_on() {
             store.tracking.report_changes(self.prefixes().next().is_some());
+            store.tracking.report_requests(self.clients.values().any(|mode| mode.skips_own));
         } else {
             store.tracking.end_reports();
         }
@@ -182,13 +186,13 @@ impl Tracking {
         }
     }
 
-    /// Invalidates a store's changed keys. `author` is the client that has made the latest changes.
+    /// Invalidates a store's changed keys.
     #[inline]
-    pub(crate) fn invalidate(&mut self, store: &mut Store, clients: &Clients, author: Option<u64>) {
+    pub(crate) fn invalidate(&mut self, store: &mut Store, clients: &Clients, author_of: &AuthorOf<'_>) {
         if self.is_on()
             && let Some(stale) = store.tracking.take_stale()
         {
-            self.invalidate_stale(stale, store, clients, author);
+            self.invalidate_stale(stale, store, clients, author_of);
         }
     }
 
@@ -200,22 +204,35 @@ impl Tracking {
         }
     }
 
-    fn invalidate_stale(&mut self, stale: Stale, store: &Store, clients: &Clients, author: Option<u64>) {
+    fn invalidate_stale(
+        &mut self,
+        stale: Stale,
+        store: &mut Store,
+        clients: &Clients,
+        author_of: &AuthorOf<'_>,
+    ) {
         if stale.all {
             self.invalidate_all(clients);
         }
         let has_prefixes = self.prefixes().next().is_some();
-        for (name, readers) in stale.keys {
+        for StaleKey { name, readers, result } in stale.keys {
             let key = store.database_of(&name).1.to_vec();
+            let request = result.and_then(|serial| stale.requests.get(&serial).copied());
+            let author = author_of(request, &key);
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
                 let Some(mode) = self.mode(client) else { continue };
-                if !(mode.scope.has_prefixes() || mode.skips_own && author == Some(client)) {
+                let is_spared = mode.skips_own && author == Some(client);
+                // The author stays a reader, because its request can have read the key after the change.
+                let is_due = result.is_none() || !is_spared && store.tracking.remove_reader(&name, client);
+                if is_due && !is_spared && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }
             if has_prefixes {
-                self.changed.insert(key, author);
+                // A change of another client counts, whichever came last.
+                let known = self.changed.entry(key).or_insert(author);
+                known.take_if(|known| Some(*known) != author);
             }
         }
     }

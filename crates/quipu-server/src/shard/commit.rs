@@ -295,6 +295,7 @@ impl Shard {
         self.commit(global);
         self.election.update(&self.site, global, &self.logger);
         self.home_health.tick(&mut self.site, &self.wal, &self.directory, &self.logger);
+        self.invalidate_without_home(global);
         let reads_backlog = !self.is_current && self.nats().is_some_and(|session| !session.is_over());
         self.lag.tick(&self.site, self.deciding_site(), reads_backlog, steady());
         self.free_frames();

@@ -1,7 +1,10 @@
 //! Running a command of the store, with the notifications that follow from it.
 
+use std::collections::BTreeSet;
+
+use quipu_crdt::NodeName;
 use quipu_site::Refusal;
-use quipu_store::{CommandSpec, Database, Output};
+use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output};
 
 use super::Shard;
 use super::global::Global;
@@ -58,16 +61,58 @@ impl Shard {
         args: &[&[u8]],
     ) {
         if global.tracking.is_on() && !command.writes {
-            let keys = command.keys_of(args);
-            let store = &mut self.site.store;
-            global.tracking.note_reads(store, global.config.max_memory, client, database, &keys);
+            self.track_keys(global, client, database, &command.keys_of(args));
         }
+    }
+
+    /// Notes the keys that a forwarded script declares. The home does not tell which of them the script reads.
+    pub(crate) fn track_script(
+        &mut self,
+        global: &Global,
+        client: u64,
+        database: usize,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) {
+        if global.tracking.is_on() && command.is_script() {
+            self.track_keys(global, client, database, &command.keys_of(args));
+        }
+    }
+
+    fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
+        global.tracking.note_reads(&mut self.site.store, global.config.max_memory, client, database, keys);
     }
 
     /// Invalidates the changed keys of tracking clients. `author` is the client that changed them.
     #[inline]
     pub(crate) fn invalidate(&mut self, global: &mut Global, author: Option<u64>) {
-        global.tracking.invalidate(&mut self.site.store, &global.clients, author);
+        let author_of = |request: Option<u64>, key: &[u8]| match request {
+            Some(number) => self.requests.writer_of(number, key),
+            None => author,
+        };
+        global.tracking.invalidate(&mut self.site.store, &global.clients, &author_of);
+    }
+
+    /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
+    pub(super) fn invalidate_without_home(&mut self, global: &mut Global) {
+        let site = &self.site;
+        let is_lost = |home: &str| match home {
+            // Other voters can have a new leader long before commands give up on this one.
+            ELECTED => site.election().is_some_and(|status| status.leader.is_none()),
+            _ => !home.is_empty() && !site.is_reachable(home),
+        };
+        let homes = &site.store.homes;
+        let strong = homes.modes().filter(|(_, mode)| *mode == Mode::Strong);
+        let used: BTreeSet<&str> =
+            strong.filter_map(|(prefix, _)| Some(homes.home_of(prefix)?.1.site.as_str())).collect();
+        let lost: BTreeSet<NodeName> =
+            used.into_iter().filter(|home| is_lost(home)).map(NodeName::new).collect();
+        // A read replica has no links, and its clients accept stale data.
+        if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
+            self.site.store.tracking.note_all();
+            self.invalidate(global, None);
+        }
+        self.lost_homes = lost;
     }
 
     /// Reports newly expired keys to subscribers and tracking clients. Each site does so for itself.

@@ -24,6 +24,7 @@ mod requests;
 pub(crate) mod saves;
 pub(crate) mod script;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
@@ -83,6 +84,8 @@ pub(crate) struct Shard {
     stamp: Option<Stamp>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
+    /// The homes of strong keys whose loss was reported to tracking clients.
+    lost_homes: BTreeSet<NodeName>,
     /// True once the site had everything in the shared log. Before that, clients could find an older state.
     is_current: bool,
     /// The latest snapshot whose end the site knows.
@@ -135,6 +138,7 @@ impl Shard {
             held_messages: HeldMessages::default(),
             stamp: None,
             expired_until: 0,
+            lost_homes: BTreeSet::new(),
             is_current: false,
             last_snapshot: None,
             commit_requested: Rc::default(),

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use quipu_crdt::NodeName;
 use quipu_site::{Outcome, Task};
-use quipu_store::Store;
+use quipu_store::{CommandSpec, Store};
 
 use tokio::sync::Notify;
 
@@ -28,8 +29,8 @@ pub(crate) struct WaitingClients {
     answers: BTreeMap<u64, Outcome>,
     /// The clients that wait for elements, with their tasks.
     blocked: BTreeMap<u64, (Rc<Client>, Task)>,
-    /// The clients of the other requests.
-    forwarded: BTreeMap<u64, Rc<Client>>,
+    /// The clients of the other requests, with their tasks.
+    forwarded: BTreeMap<u64, (Rc<Client>, Arc<Task>)>,
     /// Wakes the link to a site from its pause between small batches.
     urgent: BTreeMap<NodeName, Rc<Notify>>,
     /// The database and key of each queue that is shown.
@@ -48,7 +49,7 @@ impl WaitingClients {
     }
 
     pub(super) fn add_answer(&mut self, number: u64, outcome: Outcome) {
-        if let Some(client) = self.forwarded.get(&number) {
+        if let Some((client, _)) = self.forwarded.get(&number) {
             client
                 .buffers
                 .set(Buffer::Results, client.buffers.get(Buffer::Results) + size_of_outcome(&outcome));
@@ -60,8 +61,20 @@ impl WaitingClients {
     }
 
     /// Notes the client of a request that the home answers at once.
-    pub(crate) fn forward(&mut self, number: u64, client: &Rc<Client>) {
-        self.forwarded.insert(number, Rc::clone(client));
+    pub(crate) fn forward(&mut self, number: u64, client: &Rc<Client>, task: &Arc<Task>) {
+        self.forwarded.insert(number, (Rc::clone(client), Arc::clone(task)));
+    }
+
+    /// Returns the client of a request, if one of its commands may write a key.
+    pub(super) fn writer_of(&self, number: u64, key: &[u8]) -> Option<u64> {
+        let forwarded = self.forwarded.get(&number).map(|(client, task)| (client, &**task));
+        let (client, task) = forwarded.or(self.blocked.get(&number).map(|(client, task)| (client, task)))?;
+        let writes = task.commands.iter().any(|args| {
+            let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
+            CommandSpec::find(&args)
+                .is_some_and(|command| command.writes && command.keys_of(&args).contains(&key))
+        });
+        writes.then_some(client.id)
     }
 
     /// Returns the notification that the link to a site has a request or a result to send.
@@ -106,7 +119,7 @@ impl WaitingClients {
             self.count(&task, -1);
         }
         let outcome = self.answers.remove(&number);
-        if let (Some(client), Some(outcome)) = (self.forwarded.remove(&number), &outcome) {
+        if let (Some((client, _)), Some(outcome)) = (self.forwarded.remove(&number), &outcome) {
             client
                 .buffers
                 .set(Buffer::Results, client.buffers.get(Buffer::Results) - size_of_outcome(outcome));
@@ -162,7 +175,7 @@ impl WaitingClients {
 impl Drop for WaitingClients {
     /// Wakes the clients, because their range has moved away and no result will come.
     fn drop(&mut self) {
-        for client in self.forwarded.values() {
+        for (client, _) in self.forwarded.values() {
             client.buffers.set(Buffer::Results, 0);
             client.wake();
         }

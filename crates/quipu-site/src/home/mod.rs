@@ -279,6 +279,11 @@ impl Homes {
         let has_work = cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
         if has_work && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall);
+            if cx.source.is_none() {
+                // Other sites take the changes before a result for those of its request.
+                self.commit_results(cx);
+                cx.commit();
+            }
             // Blocked clients come before new requests.
             self.serve_blocked(peers, cx);
             self.serve_inboxes(peers, cx);

@@ -232,6 +232,7 @@ impl Requests {
         }
         for (serial, reply) in cx.store.answers.take_results() {
             if let Some(number) = self.sent.get(&serial) {
+                cx.store.tracking.note_request(serial, *number);
                 self.end(*number, reply, blocked, cx);
             }
         }

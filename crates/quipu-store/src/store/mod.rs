@@ -79,7 +79,7 @@ pub use site_names::SiteNames;
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
-pub use tracking::{ReadTracker, Stale};
+pub use tracking::{ReadTracker, Stale, StaleKey};
 pub use watches::Watches;
 pub(crate) use writes::Portable;
 

@@ -327,6 +327,8 @@ impl Store {
         let skipped = flush.map_or(0, |at| at + 1);
         let mut numbers = header.first + skipped as u64..;
         let mut names = Vec::with_capacity(PREFETCHED);
+        let requests = if is_again { Vec::new() } else { self.tracking.requests_of(&changes, self.id()) };
+        let mut requests = requests.iter();
         for batch in changes[skipped..].chunks(PREFETCHED) {
             names.clear();
             names.extend(batch.iter().map(|change| [change.key(), change.member()]));
@@ -334,9 +336,11 @@ impl Store {
             for (index, (change, number)) in batch.iter().zip(&mut numbers).enumerate() {
                 self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(incarnation, number), seen };
+                self.tracking.set_result(requests.next());
                 self.apply_change(change, &author, header.version, is_again);
             }
         }
+        self.tracking.set_result(requests.next());
         let mut number = header.first + (header.count - header.increments);
         let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
@@ -351,6 +355,7 @@ impl Store {
                 number += 1;
             }
         }
+        self.tracking.set_result(None);
     }
 
     /// Applies one change of a frame in a format. `is_again` is as in [`Self::apply`].
@@ -382,7 +387,10 @@ impl Store {
         if is_reserved {
             self.read_reserved();
         }
-        self.note_received(key);
+        // A write in the same frame has reported the key, and with the request that has caused it.
+        if !matches!(change, Change::Retain { .. }) {
+            self.note_received(key);
+        }
         if matches!(change, Change::Patch { .. }) {
             self.missing.note(&self.keys, key);
         }

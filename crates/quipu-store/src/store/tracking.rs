@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quipu_crdt::ReplicaId;
+
 use crate::database::RESERVED;
+use crate::types::Change;
 
 /// The keys whose next change is reported, with the clients that have read them.
 #[derive(Default)]
@@ -12,6 +15,10 @@ pub struct ReadTracker {
     is_on: bool,
     /// True if changes of all keys are reported.
     wants_all: bool,
+    /// True if changes are reported with the requests of this site that have caused them.
+    wants_requests: bool,
+    /// The serial number of the request whose changes are being applied.
+    result: Option<u64>,
     /// The clients by key, ascending, and the number of the key's first reading.
     by_key: BTreeMap<Arc<[u8]>, (u64, Vec<u64>)>,
     /// The tracked keys by the number of their first reading.
@@ -32,8 +39,22 @@ const fn size(key: &[u8], readers: usize) -> u64 {
 pub struct Stale {
     /// True if all keys may have changed, before the changes in `keys`.
     pub all: bool,
-    /// The stored names of changed keys, each with the clients that have read it.
-    pub keys: Vec<(Arc<[u8]>, Vec<u64>)>,
+    /// The changed keys.
+    pub keys: Vec<StaleKey>,
+    /// The host's numbers of the requests in `keys`, by their serial numbers.
+    pub requests: BTreeMap<u64, u64>,
+}
+
+/// A change of a key.
+#[derive(Debug, PartialEq, Eq)]
+pub struct StaleKey {
+    /// The stored name.
+    pub name: Arc<[u8]>,
+    /// The clients that have read the key.
+    pub readers: Vec<u64>,
+    /// The serial number of this site's request with whose result the change has arrived. The readers then stay
+    /// until they are [removed](ReadTracker::remove_reader).
+    pub result: Option<u64>,
 }
 
 impl ReadTracker {
@@ -41,6 +62,61 @@ impl ReadTracker {
     pub const fn report_changes(&mut self, of_all: bool) {
         self.is_on = true;
         self.wants_all = of_all;
+    }
+
+    /// Begins or ends to report the requests that have caused changes, for clients that skip their own.
+    pub const fn report_requests(&mut self, wants_requests: bool) {
+        self.wants_requests = wants_requests;
+    }
+
+    /// Returns for each change of a frame, and then for its increments, the request of `me` that has caused it.
+    /// It is empty if nobody needs that.
+    ///
+    /// A home writes each result after the changes of its request. Increments come at the end of the frame, so
+    /// their request is known only if there is one.
+    pub(super) fn requests_of(&self, changes: &[Change<'_>], me: ReplicaId) -> Vec<Option<u64>> {
+        if !self.wants_requests {
+            return Vec::new();
+        }
+        let result_of = |change: &Change<'_>| match change {
+            Change::Result { incarnation, number, .. } => Some((*incarnation == me).then_some(*number)),
+            _ => None,
+        };
+        let mut results = changes.iter().filter_map(result_of);
+        let mut request = results.next().filter(|_| results.next().is_none()).flatten();
+        let mut requests = vec![request; changes.len() + 1];
+        for (at, change) in changes.iter().enumerate().rev() {
+            request = result_of(change).unwrap_or(request);
+            requests[at] = request;
+        }
+        requests
+    }
+
+    /// Sets the request of the next changes to an entry of [`Self::requests_of`].
+    #[inline]
+    pub(super) fn set_result(&mut self, result: Option<&Option<u64>>) {
+        self.result = result.copied().flatten();
+    }
+
+    /// Notes the host's number of a request whose result has arrived.
+    pub fn note_request(&mut self, serial: u64, number: u64) {
+        if self.wants_requests && !self.stale.keys.is_empty() {
+            self.stale.requests.insert(serial, number);
+        }
+    }
+
+    /// Removes a client from the readers of a key. Returns false if it was none.
+    pub fn remove_reader(&mut self, key: &[u8], client: u64) -> bool {
+        let Some((number, clients)) = self.by_key.get_mut(key) else { return false };
+        let Ok(at) = clients.binary_search(&client) else { return false };
+        clients.remove(at);
+        self.bytes -= size(key, 1) - size(key, 0);
+        if clients.is_empty() {
+            self.by_age.remove(number);
+            self.by_key.remove(key);
+            self.bytes -= size(key, 0);
+        }
+        true
     }
 
     /// Ends all reports and forgets the clients.
@@ -91,12 +167,20 @@ impl ReadTracker {
     }
 
     fn report(&mut self, key: &[u8]) {
-        if let Some((key, (number, clients))) = self.by_key.remove_entry(key) {
+        let result = self.result;
+        if result.is_some()
+            && let Some((name, (_, readers))) = self.by_key.get_key_value(key)
+        {
+            // A large value can have many changes.
+            if self.stale.keys.last().is_none_or(|last| last.result != result || last.name != *name) {
+                self.stale.keys.push(StaleKey { name: Arc::clone(name), readers: readers.clone(), result });
+            }
+        } else if let Some((name, (number, readers))) = self.by_key.remove_entry(key) {
             self.by_age.remove(&number);
-            self.bytes -= size(&key, clients.len());
-            self.stale.keys.push((key, clients));
+            self.bytes -= size(&name, readers.len());
+            self.stale.keys.push(StaleKey { name, readers, result });
         } else if self.wants_all && key != RESERVED {
-            self.stale.keys.push((key.into(), Vec::new()));
+            self.stale.keys.push(StaleKey { name: key.into(), readers: Vec::new(), result });
         }
     }
 
@@ -106,7 +190,7 @@ impl ReadTracker {
             self.by_key.clear();
             self.by_age.clear();
             self.bytes = 0;
-            self.stale = Stale { all: true, keys: Vec::new() };
+            self.stale = Stale { all: true, ..Stale::default() };
         }
     }
 
@@ -123,7 +207,10 @@ mod tests {
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.
     fn stale(store: &mut Store) -> String {
         let stale = store.tracking.take_stale().unwrap_or_default();
-        let keys = stale.keys.iter().map(|(key, clients)| format!("{}{clients:?}", key.escape_ascii()));
+        let keys = stale.keys.iter().map(|key| {
+            let request = key.result.map(|serial| format!("#{serial}")).unwrap_or_default();
+            format!("{}{:?}{request}", key.name.escape_ascii(), key.readers)
+        });
         let all = stale.all.then(|| "*".to_owned());
         all.into_iter().chain(keys).collect::<Vec<_>>().join(" ")
     }
@@ -158,6 +245,30 @@ mod tests {
         tokyo.tracking.end_reports();
         say(&mut tokyo, "SET a 1");
         assert_eq!(stale(&mut tokyo), "");
+    }
+
+    #[test]
+    fn changes_before_a_result_belong_to_its_request_and_keep_their_readers() {
+        let [mut paris, mut tokyo] = pair();
+        tokyo.tracking.report_changes(false);
+        tokyo.tracking.report_requests(true);
+        for key in ["a", "b", "c", "n"] {
+            tokyo.tracking.note_reader(key.as_bytes(), 1, 9, u64::MAX);
+        }
+        say_all(&mut paris, "SET a 1; INCR n");
+        paris.answer(tokyo.id(), 7, 0, b"");
+        apply(&mut tokyo, &frames_of(&mut paris));
+        assert_eq!(stale(&mut tokyo), "a[1]#7 n[1]#7");
+
+        say(&mut paris, "SET b 1");
+        paris.answer(tokyo.id(), 8, 0, b"");
+        say(&mut paris, "SET a 2");
+        paris.answer(old_store("oslo").id(), 9, 0, b"");
+        say(&mut paris, "SET c 1");
+        apply(&mut tokyo, &frames_of(&mut paris));
+        assert_eq!(stale(&mut tokyo), "b[1]#8 a[1] c[1]");
+        assert_eq!([b"b", b"b", b"n"].map(|key| tokyo.tracking.remove_reader(key, 1)), [true, false, true]);
+        assert_eq!((tokyo.tracking.read_keys(), tokyo.tracking.bytes), (0, 0));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Clients that keep copies of what they read, and hear when these are out of date.
 
-use crate::{Client, Site};
+use crate::failover::Voters;
+use crate::proxy::Proxy;
+use crate::{Client, Site, free_ports};
 
 /// Returns the messages that a client receives before the reply to `PING`.
 fn news(client: &mut Client) -> Vec<String> {
@@ -106,4 +108,95 @@ fn readers_hear_of_changes_at_other_sites() {
     // Sites that have just met remove the keys one by one.
     assert!(reader.reply().starts_with(">[\"invalidate\" "));
     reader.expect(&[("GET k", "_")]);
+}
+
+/// Starts paris, the home of all keys, and tokyo, which reaches it only through the proxy.
+fn strong_sites() -> (Site, Site, Proxy) {
+    let proxy = Proxy::start();
+    let paris = Site::start("paris", &format!("--consistency strong --announce 127.0.0.1:{}", proxy.port));
+    proxy.lead_to(paris.port);
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:{}", proxy.port, free_ports()),
+    );
+    tokyo.until_member();
+    (paris, tokyo, proxy)
+}
+
+fn stale(key: &str) -> String {
+    format!(">[\"invalidate\" *[\"{key}\"]]")
+}
+
+/// Takes and renews a lock as rueidis does, and expects only the changes of another client to invalidate it.
+fn hold_lock(site: &Site, other: &Site) {
+    let (mut holder, mut waiter) = (tracker(site, "OPTOUT NOLOOP"), tracker(site, "OPTOUT NOLOOP"));
+    let script = |call: &str| format!("EVAL \"redis.call({call}) return redis.call('GET', KEYS[1])\" 1 lock");
+    holder.expect(&[(&script("'SET', KEYS[1], 'me', 'NX', 'PX', 600000"), "\"me\"")]);
+    waiter.expect(&[(&script("'SET', KEYS[1], 'you', 'NX'"), "\"me\"")]);
+    holder.expect(&[(&script("'PEXPIRE', KEYS[1], 700000"), "\"me\"")]);
+    assert_eq!(waiter.reply(), stale("lock"));
+    holder.expect(&[("GET n", "_"), ("INCR n", ":1"), ("PEXPIRE n 600000", ":1"), ("INCR n", ":2")]);
+    assert_eq!(news(&mut holder), [""; 0]);
+    other.client().expect(&[("DEL lock", ":1"), ("DEL n", ":1")]);
+    assert_eq!([holder.reply(), holder.reply()], [stale("lock"), stale("n")]);
+}
+
+#[test]
+fn forwarded_scripts_track_their_keys_and_noloop_skips_forwarded_writes() {
+    let (paris, tokyo, _proxy) = strong_sites();
+    hold_lock(&tokyo, &paris);
+}
+
+#[test]
+fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
+    let mut voters = Voters::start_with(["--failover --consistency strong", "", ""]);
+    let [leader, one, other] = voters.roles();
+    hold_lock(&voters.sites[leader], &voters.sites[other]);
+    voters.sites[one].client().expect(&[("GET lock", "$-1")]);
+    hold_lock(&voters.sites[one], &voters.sites[other]);
+    let mut reader = tracker(&voters.sites[one], "");
+    reader.expect(&[("GET flag", "_")]);
+    voters.sites[other].kill();
+    voters.sites[leader].kill();
+    assert_eq!(reader.reply(), ">[\"invalidate\" _]");
+}
+
+#[test]
+fn a_lost_home_invalidates_its_strong_keys() {
+    let (_paris, tokyo, proxy) = strong_sites();
+    let (mut reader, mut follower) = (tracker(&tokyo, ""), tracker(&tokyo, "BCAST PREFIX flag"));
+    reader.expect(&[("GET flag", "_")]);
+    proxy.cut();
+    assert_eq!([reader.reply(), follower.reply()], [">[\"invalidate\" _]"; 2]);
+}
+
+#[test]
+fn tracked_reads_share_a_round_trip() {
+    let (paris, tokyo, proxy) = strong_sites();
+    let mut reader = tracker(&tokyo, "OPTIN");
+    // A round trip for each read would take longer than a test may wait.
+    proxy.shape(100, None);
+    let read = |key| ["CLIENT CACHING YES".to_owned(), format!("GET {key}"), "GET uncached".to_owned()];
+    let lines: Vec<_> = (0..200).flat_map(read).collect();
+    let replies = std::thread::spawn(move || (reader.pipeline(&lines), reader));
+    crate::wait_for("the replies", || replies.is_finished().then_some(()));
+    let (replies, mut reader) = replies.join().unwrap();
+    assert_eq!(replies, ["+OK", "_", "_"].repeat(200));
+    paris.client().expect(&[("SET uncached 1", "+OK"), ("SET 7 1", "+OK")]);
+    assert_eq!(reader.reply(), stale("7"));
+}
+
+#[test]
+fn an_invalidation_never_overtakes_the_reply_that_it_outdates() {
+    let (_paris, tokyo, proxy) = strong_sites();
+    proxy.shape(20, None);
+    let mut reader = tracker(&tokyo, "");
+    // The change arrives with the result of the read, and `PING` makes the connection write its messages.
+    reader.send(b"GET k\r\nSET k 1\r\n");
+    let mut seen = Vec::new();
+    while !seen.contains(&stale("k")) {
+        reader.send(b"PING\r\n");
+        seen.push(reader.reply());
+    }
+    assert_eq!(seen[0], "_");
 }

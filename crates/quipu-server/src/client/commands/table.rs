@@ -176,7 +176,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("wait", 3, NO_SCRIPT).routing(Previous).doc("sites ms", "Waits until other sites have the writes"), InRange(sites::wait)),
     (Spec::new("waitaof", 4, NO_SCRIPT).routing(Previous).doc("local sites ms", "Waits until the writes are on disk"), InRange(sites::waitaof)),
     (Spec::container("client").doc("", "Connections"), OnServer(no_handler)),
-    (Spec::new("client|caching", 3, CLIENT).doc("YES|NO", "Switches tracking for the next command"), OnServer(tracking::caching)),
+    (Spec::new("client|caching", 3, CLIENT | BESIDE_FORWARDED).doc("YES|NO", "Switches tracking for the next command"), OnServer(tracking::caching)),
     (Spec::new("client|getname", 2, CLIENT).doc("", "Reads the name"), OnServer(client::getname)),
     (Spec::new("client|getredir", 2, CLIENT).doc("", "Names the receiver of invalidations"), OnServer(tracking::getredir)),
     (Spec::new("client|id", 2, CLIENT).doc("", "Reads the ID"), OnServer(client::id)),

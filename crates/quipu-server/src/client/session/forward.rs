@@ -198,10 +198,7 @@ impl Session {
         if command.has(flag::PUBSUB) && awaits_leader(shard, command, args) {
             return Err(Stop::Retry(range));
         }
-        let is_special = !command.is_store()
-            || command.blocking.is_some()
-            || server.shards.has_several()
-            || server.global.tracking.is_on();
+        let is_special = !command.is_store() || command.blocking.is_some() || server.shards.has_several();
         let destination = if is_special {
             self.special_destination(server, shard, call)
         } else {
@@ -225,8 +222,7 @@ impl Session {
         if command.waits(&args[1..]) || server.shards.has_several() && command.routing != Routing::ByKey {
             return None;
         }
-        // `WATCH` and tracking follow the changes at this site, which must first have those of the home.
-        let is_tracked = command.is_store() && !command.writes && self.is_tracking(server);
+        // `WATCH` follows the changes at this site, which must first have those of the home.
         let place = if command.has(flag::WATCHES) {
             args[1..]
                 .iter()
@@ -236,7 +232,7 @@ impl Session {
             self.place(shard, command, args)
         };
         match destination_of(place, shard) {
-            Some(Destination::Home(key)) if is_tracked || command.has(flag::WATCHES) => {
+            Some(Destination::Home(key)) if command.has(flag::WATCHES) => {
                 Some(Destination::AfterBarrier(key))
             }
             destination => destination,
@@ -299,7 +295,7 @@ impl Session {
                 && self.place(shard, command, args) == Place::Everywhere
                 && self.expected_strings(shard, command, args) <= MAX_CARRIED_REPLY
         };
-        is_local && self.has_same_home(shard, self.forwarded.key()) && !self.is_tracking(server)
+        is_local && self.has_same_home(shard, self.forwarded.key())
     }
 
     /// Returns the size of the strings with which `GET` or `MGET` would reply here. It estimates the home's reply.
@@ -310,10 +306,6 @@ impl Session {
         database.map_or(0, |database| {
             args[1..].iter().map(|key| store.string_length(&database.name_of(key))).sum()
         })
-    }
-
-    fn is_tracking(&self, server: &Server) -> bool {
-        server.global.tracking.mode(self.client.id).is_some()
     }
 
     /// Looks at a later command in the input, for a local one that could travel to the home.
@@ -464,6 +456,7 @@ impl Session {
         }
         for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
             shard.track_reads(global, self.client.id, self.database, command, &borrowed(args));
+            shard.track_script(global, self.client.id, self.database, command, &borrowed(args));
         }
         let watched = self
             .transaction

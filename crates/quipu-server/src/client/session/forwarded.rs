@@ -165,10 +165,15 @@ impl Forwarded {
             Err(Task::NO_ROOM.to_owned())
         };
         if let Ok(number) = request {
-            shard.requests.forward(number, client);
+            shard.requests.forward(number, client, &task);
             shard.send_request(number);
         }
         self.sent.push_back(SentBatch { request, task, slots });
+        self.show_size(client);
+    }
+
+    /// Counts the batches as memory of their client.
+    pub(super) fn show_size(&self, client: &Client) {
         client.buffers.set(Buffer::Forwarded, self.bytes);
     }
 
@@ -215,7 +220,7 @@ impl Forwarded {
     fn pop(&mut self, client: &Client) -> Option<SentBatch> {
         let batch = self.sent.pop_front()?;
         self.bytes -= batch.slots.bytes;
-        client.buffers.set(Buffer::Forwarded, self.bytes);
+        self.show_size(client);
         Some(batch)
     }
 

@@ -170,6 +170,7 @@ impl Session {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
         if self.destination.is_some() {
+            shard.track_script(global, self.client.id, self.database, command, args);
             return self.forward(server, call);
         }
         if !self.transaction.is_running() {
