@@ -237,7 +237,19 @@ impl<'a> Unseen<'a> {
         }
     }
 
-    fn increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
+    fn increment<'c>(&mut self, at: &Target<'c>) -> Option<Found<'c>> {
+        self.concurrent_increment(at).or_else(|| self.increment_of_deleted(at))
+    }
+
+    /// Checks for an increment whose reply has counted from a value that this site had deleted.
+    fn increment_of_deleted<'c>(&mut self, at: &Target<'c>) -> Option<Found<'c>> {
+        let (key, field) = (self.claims.hash(at.key), at.field.map(|field| &field[..]));
+        let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
+        let mut claims = removal.into_iter().chain([Claim::Deleted]);
+        claims.find_map(|claim| self.claimed(key, claim, RaceKind::Delete)).map(|(kind, _)| (kind, field))
+    }
+
+    fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
         let content = self.content(at.key)?;
         let own = content.own_increments(at, self.me)?;
         // The fields of a stock are its bookkeeping, and no reply shows them.

@@ -27,7 +27,7 @@ pub enum RaceKind {
     Remove,
     /// Both sites replaced a string, and neither replied with the other's value.
     Swap,
-    /// Both sites deleted a key, and replied that it was there.
+    /// Both sites deleted a key, and replied that it was there. Or one deleted a number that the other incremented.
     Delete,
     /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
     Increment,

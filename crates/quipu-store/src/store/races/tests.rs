@@ -91,6 +91,17 @@ fn both_sites_find_contradicting_replies() {
 }
 
 #[test]
+fn the_deleting_site_finds_an_increment_of_the_old_value() {
+    for (before, one, other) in [
+        ("HSET k a 2", "DEL k", "HINCRBY k a -1"),
+        ("HSET k a 2", "HDEL k a", "HINCRBY k a -1"),
+        ("SET k 2", "DEL k", "DECR k"),
+    ] {
+        assert_eq!(found(&race(before, one, other)[0]), [(Delete, "k", 1)], "{one} and {other}");
+    }
+}
+
+#[test]
 fn concurrent_commands_with_consistent_replies_are_no_race() {
     for &(before, one, other) in NO_RACES {
         for site in race(before, one, other) {

@@ -186,7 +186,8 @@ const fn explain(kind: RaceKind) -> &'static str {
         }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
-             redeems a one-time token."
+             redeems a one-time token. Or one deleted a number that another incremented: only the increment \
+             stays, so a quantity can be negative."
         }
         RaceKind::Increment => {
             "Two sites incremented the same number, and each reply lacked the other increment. The total is \
