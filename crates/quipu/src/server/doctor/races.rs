@@ -26,7 +26,7 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
     let Some(first) = survey.sites.first() else { return Vec::new() };
     for site in &survey.sites {
         for race in &site.races {
-            let new = RacedPrefix::of(race, &site.modes);
+            let new = RacedPrefix::of(race, site);
             let covers =
                 |ignored: &String| new.prefix.starts_with(ignored.strip_suffix('*').unwrap_or(ignored));
             if !ignored.iter().any(covers) {
@@ -50,10 +50,8 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 
 impl<'a> RacedPrefix<'a> {
     /// Returns the prefix under which a race is reported, without races.
-    fn of(race: &'a RaceEntry, modes: &'a [(String, Mode)]) -> Self {
-        let entries = modes.iter().filter(|(prefix, _)| race.key.starts_with(prefix));
-        let entry = entries.max_by_key(|(prefix, _)| prefix.len());
-        let (chosen, mode) = entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode));
+    fn of(race: &'a RaceEntry, site: &'a SiteStatus) -> Self {
+        let (chosen, mode) = site.mode_of(&race.key);
         // An entry with a longer prefix would override the preset, or a guessed prefix.
         let fits = |preset: &Preset| preset.owns(&race.key) && preset.prefix.len() >= chosen.len();
         let known = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));

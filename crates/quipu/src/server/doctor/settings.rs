@@ -1,5 +1,9 @@
 //! Findings about unsafe settings.
 
+use std::collections::BTreeSet;
+
+use quipu_server::Mode;
+
 use super::report::Finding;
 use super::report::Severity::{self, Note, Warning};
 use super::survey::{SiteStatus, Survey, part_of};
@@ -72,7 +76,26 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         let sites = survey.names(|site| (rule.applies)(site, survey))?;
         Some(Finding::new(rule.severity, rule.check, format!("{} {sites}", rule.summary), rule.detail))
     };
-    RULES.iter().filter_map(apply).chain(evicted_locks(survey)).chain(unequal_memory(survey)).collect()
+    let others = [evicted_locks(survey), unequal_memory(survey), unprotected_queues(survey)];
+    RULES.iter().map(apply).chain(others).flatten().collect()
+}
+
+/// Reports queues whose pops an elected home protects, and whose pushes it does not.
+fn unprotected_queues(survey: &Survey) -> Option<Finding> {
+    const NAMED: usize = 5;
+    let mut keys = BTreeSet::new();
+    for site in survey.sites.iter().filter(|site| site.is_set("home_elected")) {
+        let queues = (0..site.info.len()).map_while(|index| site.info.get(&format!("queue{index}")));
+        keys.extend(
+            queues.map(|queue| part_of(queue, "key")).filter(|key| site.mode_of(key).1 == Mode::Decisions),
+        );
+    }
+    let names: Vec<_> = keys.into_iter().take(NAMED).map(|key| format!("{key:?}")).collect();
+    let detail = "LPUSH and XADD are plain writes. A site that is cut off acknowledges them, and loses them with \
+                  its disk. Make the queues strong, with `quipu home --for PACKAGE` or with `--prefix PREFIX \
+                  --mode strong`.";
+    let summary = format!("new jobs have only one copy in queues such as {}", names.join(", "));
+    (!names.is_empty()).then(|| Finding::new(Note, "queue", summary, detail))
 }
 
 /// Reports an eviction policy in a cluster whose clients use locks or queues, at any site.

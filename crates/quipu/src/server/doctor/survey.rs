@@ -129,6 +129,13 @@ impl Inquiry {
 }
 
 impl SiteStatus {
+    /// Returns the mode of a key, after the prefix that has it.
+    pub(super) fn mode_of(&self, key: &str) -> (&str, Mode) {
+        let entries = self.modes.iter().filter(|(prefix, _)| key.starts_with(prefix));
+        let entry = entries.max_by_key(|(prefix, _)| prefix.len());
+        entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode))
+    }
+
     /// Returns the status of a site that has only answered `INFO`.
     pub(super) fn new(address: String, info: &str) -> Self {
         let fields = info.lines().filter_map(|line| line.split_once(':'));

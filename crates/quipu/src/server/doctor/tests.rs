@@ -77,6 +77,16 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
 }
 
 #[test]
+fn a_queue_at_an_elected_home_has_a_note_until_its_mode_is_chosen() {
+    let queue = "queue0:home=x,db=0,key=jobs,length=0";
+    assert_eq!(checks(&survey(queue, "")), "");
+    let mut survey = survey(&format!("home_elected:1 {queue}"), "");
+    assert_eq!(checks(&survey), "note queue");
+    survey.sites[0].modes.push(("job".to_owned(), Mode::Strong));
+    assert_eq!(checks(&survey), "");
+}
+
+#[test]
 fn clocks_differ_only_if_slow_answers_cannot_explain_it() {
     let mut survey = survey("", "");
     survey.sites[0].clock = Some(5000..=5010);
