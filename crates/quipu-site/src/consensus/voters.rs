@@ -1,6 +1,7 @@
 //! Majorities, and the leader's choice of voters.
 //!
-//! There are three voters, or five if there are five sites for that. A witness only fills in for a third site.
+//! There are three voters, or five if there are five sites for that and they are not long absent.
+//! A witness only fills in for a third site.
 //! Each change adds or removes one voter. A replacement removes first, so that an absent voter does not make
 //! the majority larger.
 
@@ -30,7 +31,9 @@ pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
 /// Returns the voters after the next change, if one is due. `spares` are the other sites that could vote now.
 pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Vec<Voter>> {
     let voters: Vec<Voter> = seats.iter().map(|seat| seat.voter).collect();
-    let sites = voters.iter().chain(spares).filter(|site| !site.is_witness).count();
+    // Two lost voters of five would make the next loss end all decisions. One of three does not.
+    let present = seats.iter().filter(|seat| !seat.is_long_absent).map(|seat| &seat.voter);
+    let sites = present.chain(spares).filter(|site| !site.is_witness).count();
     let wanted = if sites >= 5 { 5 } else { 3 };
 
     // The new voters commit the change, so a majority of them must be connected.
@@ -50,7 +53,9 @@ pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Ve
 
     remove(&|seat, _| seat.is_obsolete)
         .or_else(add)
-        .or_else(|| remove(&|seat, rest| seat.is_long_absent && best_spare(rest, spares).is_some()))
+        .or_else(|| {
+            remove(&|seat, rest| seat.is_long_absent && (is_surplus || best_spare(rest, spares).is_some()))
+        })
         .or_else(|| remove(&|seat, _| seat.voter.is_witness && has_full_spare))
         .or_else(|| remove(&|seat, _| is_surplus && (seat.voter.is_witness || !seat.is_connected)))
         .or_else(|| remove(&|_, _| is_surplus))

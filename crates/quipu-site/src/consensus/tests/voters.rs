@@ -33,6 +33,19 @@ fn a_voter_is_replaced_after_a_minute_if_there_is_a_spare() {
 }
 
 #[test]
+fn five_voters_become_three_a_minute_after_two_have_gone() {
+    let mut cluster = TestCluster::led("vvvvv");
+    cluster.kill(D);
+    cluster.kill(E);
+    cluster.run(62 * TIMEOUT);
+    assert_eq!(cluster.voters(A), "abc");
+    cluster.start(D);
+    cluster.start(E);
+    cluster.run(3000);
+    assert_eq!(cluster.voters(A), "abcde");
+}
+
+#[test]
 fn a_forgotten_site_loses_its_vote() {
     let mut cluster = TestCluster::led("vvvvv");
     cluster.members.remove(B);
