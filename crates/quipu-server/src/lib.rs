@@ -199,10 +199,7 @@ async fn run(
         ));
         config.max_clients = clients;
     }
-    let (renames, unknown) = Renames::new(catalog(), &config.renamed_commands)?;
-    if !unknown.is_empty() {
-        notes.push(format!("`rename-command` names commands that this server lacks: {}", unknown.join(", ")));
-    }
+    let renames = Renames::new(catalog(), &config.renamed_commands, &mut notes)?;
     let settings = std::mem::take(&mut config.more);
     let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else { return Ok(()) };
     if lacks_secret {

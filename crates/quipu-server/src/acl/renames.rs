@@ -25,11 +25,12 @@ pub(crate) enum Renaming {
 impl Renames {
     /// Applies pairs of an old and a new name in their order. An empty new name disables the command.
     ///
-    /// Also returns the old names that call nothing. Redis refuses those, but has commands that this server lacks.
-    pub(crate) fn new<'a>(
+    /// Old names that call nothing get a note. Redis refuses those, but has commands that this server lacks.
+    pub(crate) fn new(
         catalog: &Catalog,
-        pairs: &'a [(String, String)],
-    ) -> Result<(Self, Vec<&'a str>), StartError> {
+        pairs: &[(String, String)],
+        notes: &mut Vec<String>,
+    ) -> Result<Self, StartError> {
         let (mut renames, mut unknown) = (Self::default(), Vec::new());
         for (old, new) in pairs {
             let Some(command) = renames.command(catalog, old) else {
@@ -45,7 +46,13 @@ impl Renames {
                 renames.changed.insert(new.to_ascii_lowercase().into(), Some(command));
             }
         }
-        Ok((renames, unknown))
+        if !unknown.is_empty() {
+            notes.push(format!(
+                "`rename-command` names commands that this server lacks: {}",
+                unknown.join(", ")
+            ));
+        }
+        Ok(renames)
     }
 
     #[inline]
@@ -90,8 +97,9 @@ mod tests {
         let pairs =
             [("GET", "tmp"), ("set", "get"), ("TMP", "Set"), ("Config", ""), ("config", "c"), ("no", "")];
         let pairs = pairs.map(|(old, new)| (old.to_owned(), new.to_owned()));
-        let (renames, unknown) = Renames::new(catalog(), &pairs).unwrap();
-        assert_eq!(unknown, ["config", "no"]);
+        let mut notes = Vec::new();
+        let renames = Renames::new(catalog(), &pairs, &mut notes).unwrap();
+        assert!(notes.concat().ends_with("lacks: config, no"));
         assert_eq!(
             ["get", "SET", "tmp", "CONFIG", "del"].map(|name| renames.of(name.as_bytes())),
             [
@@ -102,6 +110,6 @@ mod tests {
                 Renaming::Unchanged
             ]
         );
-        assert!(Renames::new(catalog(), &[("get".to_owned(), "DEL".to_owned())]).is_err());
+        assert!(Renames::new(catalog(), &[("get".to_owned(), "DEL".to_owned())], &mut notes).is_err());
     }
 }
