@@ -185,9 +185,9 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
 /// With `QUIPU_ELEMENTS=200000`, `--release` and `--nocapture`, this prints the numbers of the design page.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the times are only printed")]
-fn a_draft_holds_one_copy_of_a_large_key_until_it_is_idle() {
+fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idle() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    let elements = std::env::var("QUIPU_ELEMENTS").map_or(5000, |text| text.parse().unwrap());
+    let elements = std::env::var("QUIPU_ELEMENTS").map_or(30_000, |text| text.parse().unwrap());
     for (fill, decision) in [
         ("RPUSH key element-#", "LPOP key"),
         ("SADD key element-#", "SPOP key"),
@@ -222,9 +222,8 @@ fn a_draft_holds_one_copy_of_a_large_key_until_it_is_idle() {
         // The race detector's cache and the first cells have a fixed size.
         let [copy, left] =
             [copy, ALLOCATOR.allocated().saturating_sub(before)].map(|bytes| bytes.saturating_sub(80 << 10));
-        assert!(
-            copy < original + original / 10 && left < original / 10,
-            "{decision}: {copy} and {left} of {original} bytes"
-        );
+        // A string is one block.
+        let max = if fill.starts_with("APPEND") { original + original / 10 } else { original / 10 };
+        assert!(copy < max && left < original / 10, "{decision}: {copy} and {left} of {original} bytes");
     }
 }

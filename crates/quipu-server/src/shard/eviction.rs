@@ -3,6 +3,8 @@
 //! Keys are removed before commands are executed, for a short time. If that does not suffice, a task
 //! continues between the turns of the clients. Commands that need memory wait for it, and all others are
 //! executed. They also wait while another thread frees removed values.
+//!
+//! The draft of an elected home never causes an eviction or a refusal: its copies are freed before either.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,6 +29,25 @@ const WARNING_INTERVAL: u64 = 60_000;
 /// The number of keys after which the clock is read.
 const KEYS_PER_CHECK: usize = 16;
 
+/// The time after a release of the draft in which new copies are measured instead, in milliseconds. A cache is
+/// always at its limit, and would otherwise release the draft after each decision.
+const RELEASE_INTERVAL: u64 = 50;
+
+/// The time for which one range relies on the latest tick of another one, in milliseconds.
+const TWO_TICKS: u64 = 200;
+
+/// The time after full memory for which all ranges release their drafts at each tick, in milliseconds.
+const PRESSURE_LASTS: u64 = 10_000;
+
+/// The agreement of a server's ranges on releasing their drafts, which share one limit. Times are steady.
+#[derive(Default)]
+pub(super) struct DraftReleases {
+    /// The time until which each leader releases its draft at each tick.
+    wanted_until: u64,
+    /// The time until which some draft may have old copies.
+    pending_until: u64,
+}
+
 /// The state of the eviction in one shard.
 #[derive(Default)]
 pub(super) struct Eviction {
@@ -38,6 +59,8 @@ pub(super) struct Eviction {
     warned: Option<u64>,
     /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
+    /// The steady time until which the draft is not released again.
+    measured_until: u64,
 }
 
 /// The result of removing keys.
@@ -52,10 +75,10 @@ enum Room {
 
 impl Shard {
     /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare
-    /// capacity for keys, or changes bound for the WAL and other sites. Removing keys would not free these.
+    /// capacity for keys, or changes bound for the WAL, other sites or a commit. Removing keys would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
-        let excluded =
-            self.site.store.keys.spare_memory() as u64 + self.link_memory(global) + self.wal_memory();
+        let own = self.site.store.keys.spare_memory() + self.site.uncommitted_bytes();
+        let excluded = own as u64 + self.link_memory(global) + self.wal_memory();
         allocated(global.config.allocated).saturating_sub(excluded)
     }
 
@@ -85,7 +108,9 @@ impl Shard {
         }
         self.free_lazily();
         // Another thread can end between the two checks, so their order matters.
-        let room = match (self.is_freeing(), self.is_over(global)) {
+        let is_freeing = self.is_freeing();
+        let is_over = self.is_over(global) && self.is_over_without_draft(global);
+        let room = match (is_freeing || is_over && awaits_releases(global), is_over) {
             (_, false) => Room::Enough,
             (true, true) => Room::NotYet,
             (false, true) => {
@@ -103,6 +128,34 @@ impl Shard {
         if is_full != self.is_full() {
             self.step(global, Input::Full(is_full));
             self.warn_if_full(is_full);
+        }
+    }
+
+    /// Releases the draft if memory is full and that is due. Returns true if memory is still full.
+    fn is_over_without_draft(&mut self, global: &mut Global) -> bool {
+        let now = clock::steady();
+        global.releases.wanted_until = now + PRESSURE_LASTS;
+        if self.site.copied_bytes().is_none() || now < self.eviction.measured_until {
+            return true;
+        }
+        self.site.release_copies();
+        let is_over = self.is_over(global);
+        if is_over {
+            self.eviction.measured_until = clock::steady() + RELEASE_INTERVAL;
+        }
+        is_over
+    }
+
+    /// Releases the draft if another range needs that. Call it at each tick.
+    pub(super) fn release_for_others(&mut self, global: &mut Global) {
+        if global.config.ranges.is_none() || self.site.copied_bytes().is_none() {
+            return;
+        }
+        let now = clock::steady();
+        if now < global.releases.wanted_until {
+            self.site.release_copies();
+        } else {
+            global.releases.pending_until = now + TWO_TICKS;
         }
     }
 
@@ -157,7 +210,10 @@ impl Shard {
     /// own limit: if they counted here, one slow reader would evict keys at all sites.
     fn is_over(&self, global: &Global) -> bool {
         let max = if self.site.only_reads() { 0 } else { global.config.max_memory };
-        max > 0 && self.used_memory(global).saturating_sub(global.clients.budget().total()) > max
+        let excess =
+            self.used_memory(global).saturating_sub(global.clients.budget().total()).saturating_sub(max);
+        let copies = || self.site.copied_bytes().filter(|_| clock::steady() < self.eviction.measured_until);
+        max > 0 && excess > 0 && excess > copies().unwrap_or(0)
     }
 
     fn evict(&mut self, global: &Global) -> Room {
@@ -188,7 +244,7 @@ impl Shard {
 
     /// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
     pub(crate) fn holds_eviction(&self, global: &Global) -> bool {
-        self.is_freeing() || global.pause.is_active()
+        self.is_freeing() || awaits_releases(global) || global.pause.is_active()
     }
 
     /// Returns true while other threads free large removed values.
@@ -207,4 +263,9 @@ impl Shard {
             });
         }
     }
+}
+
+/// Returns true while the draft of some range may have copies that it will release at its next tick.
+fn awaits_releases(global: &Global) -> bool {
+    global.releases.pending_until > 0 && clock::steady() < global.releases.pending_until
 }

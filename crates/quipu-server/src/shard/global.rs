@@ -1,5 +1,6 @@
 //! The state that all shards of a server have in common.
 
+use super::eviction::DraftReleases;
 use super::script::PausedScript;
 use crate::config::Config;
 use crate::logging::Logger;
@@ -24,6 +25,7 @@ pub(crate) struct Global {
     pub(crate) migration: Migration,
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
+    pub(super) releases: DraftReleases,
     /// True once the log needs no advice about a fixed home. One message covers all ranges.
     pub(crate) has_advised: bool,
 }
@@ -41,6 +43,7 @@ impl Global {
             migration: Migration::default(),
             counters: Counters::default(),
             latency: Latency::default(),
+            releases: DraftReleases::default(),
             has_advised: false,
         }
     }

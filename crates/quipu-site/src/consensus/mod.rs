@@ -212,6 +212,11 @@ impl Raft {
         self.log.open_bytes()
     }
 
+    /// Returns the memory of the open entries, and of those that wait for their causal past.
+    pub(crate) const fn uncommitted_bytes(&self) -> usize {
+        self.log.open_bytes() + self.held.bytes()
+    }
+
     /// Returns records that replace all earlier ones. See [`RaftLog::checkpoint`].
     pub(crate) fn checkpoint(&self) -> Vec<Rope> {
         self.log.checkpoint()

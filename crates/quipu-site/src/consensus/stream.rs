@@ -142,7 +142,6 @@ impl HeldEntries {
         self.entries.is_empty()
     }
 
-    #[cfg(test)]
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }

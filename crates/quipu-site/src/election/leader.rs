@@ -55,6 +55,10 @@ impl Leader {
         draft::end(self.draft, store);
     }
 
+    pub(super) fn release_copies(&mut self, store: &mut Store) {
+        draft::release(&mut self.draft, store);
+    }
+
     pub(super) const fn term(&self) -> u64 {
         self.term
     }

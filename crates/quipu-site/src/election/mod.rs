@@ -250,6 +250,20 @@ impl Election {
         self.joined.as_mut()?.leader.as_mut().map(Leader::homes_mut)
     }
 
+    pub(crate) fn release_copies(&mut self, store: &mut Store) {
+        if let Some(leader) = self.joined.as_mut().and_then(|joined| joined.leader.as_mut()) {
+            leader.release_copies(store);
+        }
+    }
+
+    pub(crate) fn copied_bytes(&self) -> Option<u64> {
+        Some(draft::copied_bytes(self.joined.as_ref()?.leader.as_ref()?.draft()))
+    }
+
+    pub(crate) fn uncommitted_bytes(&self) -> usize {
+        self.joined.as_ref().map_or(0, |joined| joined.raft.uncommitted_bytes())
+    }
+
     /// Returns the latest term, and true if this site is its leader.
     pub(crate) fn leadership(&self) -> Option<(u64, bool)> {
         self.active().map(|joined| (joined.raft.term(), joined.raft.is_leader()))

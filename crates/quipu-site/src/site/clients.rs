@@ -297,6 +297,21 @@ impl Site {
         self.election.leadership()
     }
 
+    /// Frees the copies of keys in the leader's draft. Later decisions copy what they need again.
+    pub fn release_copies(&mut self) {
+        self.election.release_copies(&mut self.store);
+    }
+
+    /// Returns the bytes that the draft has copied since [`Site::release_copies`], if this site has a draft.
+    pub fn copied_bytes(&self) -> Option<u64> {
+        self.election.copied_bytes()
+    }
+
+    /// Returns the memory of the elected home's entries that are not committed yet, in bytes.
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.election.uncommitted_bytes()
+    }
+
     /// Lets another voter lead, if this site does. Returns that voter.
     pub fn transfer_leadership(
         &mut self,

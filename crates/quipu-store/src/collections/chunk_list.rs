@@ -16,10 +16,13 @@ use super::slab::Slab;
 /// of a chunk's length, which balances that work against the decoding from the bookmark on.
 const STRIDE: usize = ENTRIES.isqrt();
 
+/// The chunks in a block. A change of a [shared](ChunkList::share) list copies that many.
+const BLOCK: usize = 32;
+
 #[derive(Clone)]
 pub(crate) struct ChunkList<S: SimplePosition> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
-    cells: Slab<ChunkBytes>,
+    cells: Slab<ChunkBytes, BLOCK>,
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
@@ -158,6 +161,10 @@ impl<S: SimplePosition> ChunkList<S> {
         let order =
             (count > 0).then(|| (cells.insert(ChunkBytes::Owned(chunk)), count)).into_iter().collect();
         Self { cells, order, len: count, last: None, bookmark: (0, ChunkCursor::start()) }
+    }
+
+    pub(super) fn share(&mut self) {
+        self.cells.share();
     }
 
     pub(super) fn set_bookmark(&mut self, position: &S::Position) {

@@ -56,6 +56,9 @@ pub(crate) trait Container {
     /// Takes the smallest form. Entries can get other cells, so this must not happen during a snapshot.
     fn compact(&mut self) {}
 
+    /// Lets the next clones share the entries until they change them, so that a large clone is cheap.
+    fn share(&mut self) {}
+
     /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes,
     /// so an entry keeps its cell as long as it exists.
     fn end(&self) -> usize;

@@ -6,6 +6,8 @@
 
 use hashbrown::HashTable;
 
+use super::copy_on_write::CopyOnWrite;
+
 /// Maximum number of cells in a shard: as many as 1024 buckets hold.
 const FULL: usize = 896;
 
@@ -23,7 +25,7 @@ pub(crate) struct Index {
 
 #[derive(Clone, Default)]
 struct IndexSegment {
-    cells: HashTable<u32>,
+    cells: CopyOnWrite<HashTable<u32>>,
     /// Number of first bits that all hashes of the shard have in common.
     bits: u32,
 }
@@ -58,6 +60,13 @@ impl Index {
         }
     }
 
+    /// Lets the next clones share the shards.
+    pub(super) fn share(&mut self) {
+        for shard in &mut self.shards {
+            shard.cells.share();
+        }
+    }
+
     fn split(&mut self, hash: u64, hash_of: &impl Fn(u32) -> u64) {
         let at = self.shard(hash);
         let bits = self.shards[at].bits + 1;
@@ -73,10 +82,10 @@ impl Index {
         let half = 1 << (self.bits - bits);
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
-        let empty = || IndexSegment { cells: HashTable::with_capacity(FULL), bits };
+        let empty = || IndexSegment { cells: CopyOnWrite::Owned(HashTable::with_capacity(FULL)), bits };
         let full = std::mem::replace(&mut self.shards[at], empty());
         self.shards.push(empty());
-        for cell in full.cells {
+        for cell in full.cells.into_owned() {
             let hash = hash_of(cell);
             let at = self.shard(hash);
             self.shards[at].cells.insert_unique(hash, cell, |cell| hash_of(*cell));

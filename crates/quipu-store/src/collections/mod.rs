@@ -5,7 +5,7 @@
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
 //! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
-//! - `order.rs`: the order of a large sorted set.
+//! - `order.rs`: the order of a large sorted set. `copy_on_write.rs`: the pieces that clones share.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 //!
 //! Imports: `buffer`, `causal`, `varint`.
@@ -16,6 +16,7 @@ pub(crate) mod chunk;
 mod chunk_bytes;
 mod chunk_list;
 mod container;
+mod copy_on_write;
 mod either;
 mod index;
 pub(crate) mod lazy_free;
@@ -33,5 +34,5 @@ pub(crate) use either::Either;
 pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
-pub(crate) use slab::Slab;
+pub(crate) use slab::{LARGE_BLOCK, Slab};
 pub(crate) use table::Table;

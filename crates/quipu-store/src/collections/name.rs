@@ -21,9 +21,15 @@ pub(crate) struct Name {
 
 /// The names that are too long to be stored inline. Most tables have none.
 #[derive(Clone, Default)]
-pub(crate) struct LongNames(Option<Box<Slab<Box<[u8]>>>>);
+pub(crate) struct LongNames<const BLOCK: usize>(Option<Box<Slab<Box<[u8]>, BLOCK>>>);
 
-impl LongNames {
+impl<const BLOCK: usize> LongNames<BLOCK> {
+    pub(super) fn share(&mut self) {
+        if let Some(names) = &mut self.0 {
+            names.share();
+        }
+    }
+
     pub(crate) fn insert(&mut self, name: &[u8]) -> Name {
         let mut bytes = [0; INLINE];
         if let Some(inline) = bytes.get_mut(..name.len())
@@ -69,7 +75,7 @@ mod tests {
 
     #[test]
     fn names_of_every_length_come_back_as_they_were() {
-        let mut long = LongNames::default();
+        let mut long = LongNames::<4>::default();
         for length in [0, 1, INLINE - 1, INLINE, INLINE + 1, 254, 255, 300] {
             let bytes = vec![7; length];
             let name = long.insert(&bytes);

@@ -10,6 +10,8 @@ use std::cmp::Ordering;
 use std::hint::black_box;
 use std::ops::Range;
 
+use super::copy_on_write::CopyOnWrite;
+
 /// Maximum number of entries of a node.
 const FULL: usize = 128;
 
@@ -48,7 +50,7 @@ struct Child {
     /// The number of entries.
     len: usize,
     first: SortKey,
-    node: TreeNode,
+    node: CopyOnWrite<TreeNode>,
 }
 
 /// An entry, with enough of its member to decide most comparisons.
@@ -101,8 +103,13 @@ impl Order {
         while let TreeNode::Inner(children) = &mut self.root
             && children.len() < 2
         {
-            self.root = children.pop().map(|child| child.node).unwrap_or_default();
+            self.root = children.pop().map(|child| child.node.into_owned()).unwrap_or_default();
         }
+    }
+
+    /// Lets the next clones share the nodes.
+    pub(crate) fn share(&mut self) {
+        self.root.share_children();
     }
 
     /// Returns the cells in a range of positions. Only the leaves that the iterator reaches are read.
@@ -179,7 +186,7 @@ fn is_before(score: f64, other: f64, by_name: impl FnOnce() -> bool) -> bool {
 
 impl Child {
     fn of(node: TreeNode, scores: &impl Scores) -> Self {
-        Self { len: node.len(), first: SortKey::of(node.first(), scores), node }
+        Self { len: node.len(), first: SortKey::of(node.first(), scores), node: CopyOnWrite::Owned(node) }
     }
 
     /// Updates the first entry after a change of the node.
@@ -192,6 +199,17 @@ impl Child {
 }
 
 impl TreeNode {
+    fn share_children(&mut self) {
+        let Self::Inner(children) = self else { return };
+        for child in children {
+            // The descendants of a shared node are shared already.
+            if let CopyOnWrite::Owned(node) = &mut child.node {
+                node.share_children();
+            }
+            child.node.share();
+        }
+    }
+
     /// Returns the first cell of a node that is not empty.
     fn first(&self) -> u32 {
         match self {
@@ -357,7 +375,7 @@ fn join(children: &mut Vec<Child>, at: usize) {
     }
     let next = children.remove(at + 1);
     children[at].len += next.len;
-    match (&mut children[at].node, next.node) {
+    match (&mut *children[at].node, next.node.into_owned()) {
         (TreeNode::Leaf(cells), TreeNode::Leaf(next)) => cells.extend(next),
         (TreeNode::Inner(children), TreeNode::Inner(next)) => children.extend(next),
         _ => unreachable!("children of one node have the same height"),

@@ -392,6 +392,12 @@ impl<S: SimplePosition> Container for Sequence<S> {
         Self::default()
     }
 
+    fn share(&mut self) {
+        if let Self::Large(large) = self {
+            large.share();
+        }
+    }
+
     fn is_large(&self) -> bool {
         self.end() >= LARGE / ENTRIES
     }

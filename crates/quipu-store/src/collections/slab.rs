@@ -3,8 +3,10 @@
 //! Cells are numbered from 0 and grouped into blocks. A full-sized block is never reallocated, so a large
 //! list grows without a pause. The operating system provides the memory of a block as it is filled.
 
-/// Cells in a block.
-const BLOCK: usize = 16_384;
+use super::copy_on_write::CopyOnWrite;
+
+/// Cells in a block of a slab that is never [shared](Slab::share).
+pub(crate) const LARGE_BLOCK: usize = 16_384;
 
 /// The number of blocks from which on a new one is reserved at once. Before that it grows as it fills, so
 /// that a list does not take much more memory than it needs.
@@ -13,15 +15,15 @@ const LARGE: usize = 16;
 /// The number of values from which on a block grows by a quarter.
 const FEW: usize = 64;
 
-/// Values by cell. A free cell holds the default value.
+/// Values by cell, in blocks of `BLOCK` cells. A free cell holds the default value.
 #[derive(Clone, Default)]
-pub(crate) struct Slab<T> {
-    blocks: Vec<Vec<T>>,
+pub(crate) struct Slab<T, const BLOCK: usize = LARGE_BLOCK> {
+    blocks: Vec<CopyOnWrite<Vec<T>>>,
     /// Free cells below the end.
     free: Vec<u32>,
 }
 
-impl<T: Default> Slab<T> {
+impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
     pub(crate) fn len(&self) -> usize {
         self.end() - self.free.len()
     }
@@ -33,7 +35,7 @@ impl<T: Default> Slab<T> {
 
     /// Returns the size of the allocated cells that hold no value.
     pub(crate) fn spare(&self) -> usize {
-        let last = self.blocks.last().map_or(0, Vec::capacity);
+        let last = self.blocks.last().map_or(0, |last| last.capacity());
         (self.blocks.len().saturating_sub(1) * BLOCK + last - self.len()) * size_of::<T>()
     }
 
@@ -68,14 +70,16 @@ impl<T: Default> Slab<T> {
         let cell = self.end();
         if cell.is_multiple_of(BLOCK) {
             // Most slabs never get a second block.
-            self.blocks.reserve_exact(1);
-            self.blocks.push(Vec::with_capacity(match self.blocks.len() {
+            if self.blocks.len() < FEW {
+                self.blocks.reserve_exact(1);
+            }
+            self.blocks.push(CopyOnWrite::Owned(Vec::with_capacity(match self.blocks.len() {
                 0 => 0,
                 1..LARGE => BLOCK / 8,
                 _ => BLOCK,
-            }));
+            })));
         }
-        let block = &mut self.blocks[cell / BLOCK];
+        let block = &mut *self.blocks[cell / BLOCK];
         if block.len() == block.capacity() && block.len() >= FEW {
             // Doubling would leave more memory unused.
             block.reserve_exact((block.len() / 4).min(BLOCK - block.len()));
@@ -94,14 +98,19 @@ impl<T: Default> Slab<T> {
         value
     }
 
+    /// Lets the next clones share the blocks. The first change of a block then copies it.
+    pub(crate) fn share(&mut self) {
+        self.blocks.iter_mut().for_each(CopyOnWrite::share);
+    }
+
     /// All cells, free ones included.
     #[cfg(test)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.blocks.iter().flatten()
+        self.blocks.iter().flat_map(|block| block.iter())
     }
 
     #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.blocks.iter_mut().flatten()
+        self.blocks.iter_mut().flat_map(|block| block.iter_mut())
     }
 }

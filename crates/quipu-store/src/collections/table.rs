@@ -22,17 +22,20 @@ use super::slab::Slab;
 /// Number of random cells tried before the set of cells is searched. In a full table, trying is faster.
 const TRIES: usize = 4;
 
+/// Cells in a block of a collection. A change of a [shared](Table::share) table copies that many.
+const SMALL_BLOCK: usize = 512;
+
 /// Entries by name.
 #[derive(Clone)]
-pub(crate) struct Table<V> {
-    entries: Slab<Option<(Name, V)>>,
+pub(crate) struct Table<V, const BLOCK: usize = SMALL_BLOCK> {
+    entries: Slab<Option<(Name, V)>, BLOCK>,
     used: Cells,
-    long: LongNames,
+    long: LongNames<BLOCK>,
     index: Index,
     hasher: FixedState,
 }
 
-impl<V> Table<V> {
+impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     /// Creates an empty table. Hashes depend on `seed`, which clients must not know.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
@@ -164,6 +167,13 @@ impl<V> Table<V> {
         Some(value)
     }
 
+    /// Lets the next clones share the entries and the index, until they change them.
+    pub(crate) fn share(&mut self) {
+        self.entries.share();
+        self.long.share();
+        self.index.share();
+    }
+
     pub(crate) fn clear(&mut self) {
         (self.entries, self.used, self.long, self.index) = Default::default();
     }
@@ -200,7 +210,7 @@ mod tests {
     #[test]
     fn a_table_does_what_a_map_does() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let mut table = Table::new(7);
+        let mut table: Table<u32> = Table::new(7);
         let mut map = BTreeMap::new();
         for step in 0..60_000_u32 {
             // Every tenth name is too long to be stored inline.
@@ -223,7 +233,7 @@ mod tests {
     #[test]
     fn random_cells_are_equally_likely_however_few_are_in_use() {
         let mut rng = fastrand::Rng::with_seed(2);
-        let mut table = Table::new(7);
+        let mut table: Table<u32> = Table::new(7);
         for number in 0..5000_u32 {
             table.find_or_insert(&number.to_be_bytes(), || number);
         }

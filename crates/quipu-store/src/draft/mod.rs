@@ -28,7 +28,7 @@ use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
 pub use crate::store::draft::{
-    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, trim,
+    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, release, trim,
 };
 use crate::store::draft::{holds, load_swapped};
 use crate::types::{Fields, Kind, Stream};

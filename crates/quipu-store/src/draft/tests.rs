@@ -37,6 +37,29 @@ fn cluster_with(lines: &str) -> Cluster {
 }
 
 #[test]
+fn a_large_copy_and_its_source_do_not_see_each_others_changes() {
+    for (fill, decision, plain, count) in [
+        ("RPUSH k #", "LPOP k 700", "RPUSH k new", "LLEN k"),
+        ("SADD k a-member-with-a-long-name-#", "SPOP k 700", "SADD k new", "SCARD k"),
+        ("ZADD k # #", "ZPOPMIN k 700", "ZADD k 9999 new", "ZCARD k"),
+        ("XADD k * f #", "XTRIM k MAXLEN 4300", "XADD k * f new", "XLEN k"),
+    ] {
+        let mut cluster = Cluster::new();
+        for number in 0..5000 {
+            say(&mut cluster.sites[0], &fill.replace('#', &number.to_string()));
+        }
+        cluster.task(decision);
+        assert_eq!(cluster.plain(0, count), Reply::Integer(5000), "{decision}");
+        cluster.plain(0, plain);
+        assert_eq!(cluster.task(count), Reply::Integer(4301), "{decision}");
+        draft::release(&mut cluster.draft, &mut cluster.sites[0]);
+        assert_eq!((cluster.copies(), cluster.task(count)), (0, Reply::Integer(4301)), "{decision}");
+        cluster.commit_all();
+        assert_eq!(cluster.plain(0, count), Reply::Integer(4301), "{decision}");
+    }
+}
+
+#[test]
 fn an_open_decision_is_hidden_from_the_leaders_store() {
     let mut cluster = cluster_with("RPUSH jobs a b");
     assert_eq!(cluster.task("LPOP jobs"), bulk("a"));

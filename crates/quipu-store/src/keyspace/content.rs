@@ -66,7 +66,7 @@ pub(crate) struct Contents {
 }
 
 /// A type that needs no object if there is nothing else under its key.
-pub(super) trait Unboxed: Default {
+pub(super) trait Unboxed: Clone + Default {
     const STORAGE: Storage;
 
     fn slab(contents: &mut Contents) -> &mut Slab<Self>;

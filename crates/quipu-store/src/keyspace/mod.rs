@@ -27,7 +27,7 @@ use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, History, Incarnation};
-use crate::collections::{Cells, Container, Garbage, LazyFree, Table};
+use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
@@ -69,7 +69,7 @@ impl Count {
 
 /// All keys of a store.
 pub struct Keyspace {
-    table: Table<Short>,
+    table: Table<Short, LARGE_BLOCK>,
     contents: Contents,
     /// The incarnation that the store writes as.
     me: Incarnation,
@@ -226,7 +226,7 @@ impl Keyspace {
     }
 
     /// Returns the table of names, for scans.
-    pub(crate) const fn table(&self) -> &Table<Short> {
+    pub(crate) const fn table(&self) -> &Table<Short, LARGE_BLOCK> {
         &self.table
     }
 
@@ -556,6 +556,20 @@ impl Keyspace {
         let cell = self.find_or_insert(key);
         let mut change = Some(change);
         self.change(cell, &mut |object| change.take().map_or((), |change| change(object)));
+    }
+
+    /// Lets the next clones of a key's collections share their entries with it.
+    pub(crate) fn share(&mut self, key: &[u8]) {
+        let has_parts = |content: Content<'_>| match content {
+            Content::Counter(_) => false,
+            Content::Object(object) => !object.parts.is_empty(),
+            _ => true,
+        };
+        if let Some(cell) = self.find(key)
+            && self.at(cell).is_some_and(|(_, content)| has_parts(content))
+        {
+            self.change(cell, &mut |object| object.parts.iter_mut().for_each(|part| part.share()));
+        }
     }
 
     /// Forgets the content of a key without a change, and frees it later if it is large.

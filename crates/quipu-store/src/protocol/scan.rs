@@ -69,9 +69,9 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns the matches among the next `count` visible entries, and the next cursor, or 0 at the end.
-    pub(crate) fn page<'b, V>(
+    pub(crate) fn page<'b, V: Clone, const BLOCK: usize>(
         &self,
-        table: &'b Table<V>,
+        table: &'b Table<V, BLOCK>,
         cells: &Cells,
         is_visible: impl Fn(&[u8], &V) -> bool,
     ) -> (usize, Vec<(&'b [u8], &'b V)>) {

@@ -21,11 +21,14 @@ pub(crate) enum ScalarMap<T> {
 /// The large form of a [`ScalarMap`].
 pub(crate) trait ScalarTable {
     /// The form in which the table stores a scalar.
-    type Entry;
+    type Entry: Clone;
 
     fn new(seed: u64) -> Self;
 
     fn table(&self) -> &Table<Self::Entry>;
+
+    /// See [`Container::share`].
+    fn share(&mut self);
 
     /// Returns the number of scalars that have a value.
     fn len(&self) -> usize;
@@ -151,6 +154,12 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         match self {
             Self::Small(block) => block.is_empty(),
             Self::Large(large) => large.table().is_empty(),
+        }
+    }
+
+    fn share(&mut self) {
+        if let Self::Large(large) = self {
+            large.share();
         }
     }
 

@@ -1,6 +1,7 @@
 //! An elected home: its clients see no failure of a site, and no job or lock is handed out twice.
 
 mod clients;
+mod memory;
 mod operating;
 mod shared_log;
 mod upgrade;

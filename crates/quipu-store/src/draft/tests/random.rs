@@ -125,6 +125,7 @@ fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
         94..96 => cluster.elect(site, rng.usize(..6), rng.u64(..2) * rng.u64(..3000)),
         96 => cluster.purge(),
         97 if rng.u8(..4) == 0 => cluster.reload(site),
+        97 => draft::release(&mut cluster.draft, &mut cluster.sites[cluster.leader]),
         98 if rng.u8(..8) == 0 => cluster.tick(11_000),
         _ => cluster.commit_all(),
     }

@@ -3,6 +3,7 @@
 //! After [`enter`], the draft knows exactly the source's changes and its own open frames, and each key that
 //! it holds has the content that follows from these. Any other key is as in the source, because the keys of
 //! open frames stay pinned. Both stores give each incarnation the same index, so a copy is a plain clone.
+//! It shares the blocks of a large collection with the source, until either store changes them.
 //!
 //! - `feed.rs`: the source's side. `trim.rs`: dropping keys, and cleaning up for the chain.
 
@@ -37,7 +38,7 @@ pub(crate) struct Draft {
     /// The host's steady clock at the last [`trim()`].
     trimmed: u64,
     sweep: LeftoverSweep,
-    /// The host's count of allocated bytes, and the sum by which copies have raised it.
+    /// The host's count of allocated bytes, and the sum by which copies have raised it since [`release`].
     allocated: Option<fn() -> u64>,
     copied: u64,
 }
@@ -128,6 +129,17 @@ pub fn end(mut draft: Store, source: &mut Store) {
     source.keys.free_later(draft.keys);
 }
 
+/// Frees all copies at once, between two batches. The next [`enter`] copies the needed keys again.
+///
+/// No count can tell which memory belongs to the draft, because it shares some with its source. A host therefore
+/// calls this before it takes its memory for full.
+pub fn release(draft: &mut Store, source: &mut Store) {
+    source.feed.interrupt();
+    draft.keys = Keyspace::new(source.keys.seed(), draft.me);
+    draft.missing = MissingValues::default();
+    draft.draft.copied = 0;
+}
+
 /// Returns true if the source has changed something that the draft holds, such as an awaited key.
 #[inline]
 pub const fn has_news(_draft: &Store, source: &Store) -> bool {
@@ -155,8 +167,8 @@ pub fn measure_copies(draft: &mut Store, allocated: Option<fn() -> u64>) {
     draft.draft.allocated = allocated;
 }
 
-/// Returns the measured size of all copies so far, in bytes, or 0 for a store that is no draft. Copies must not
-/// count against the memory budget of a task, or a script on a large key would be stopped halfway.
+/// Returns the measured size of all copies since [`release`], in bytes, or 0 for a store that is no draft. Copies
+/// must not count against the memory budget of a task, or a script on a large key would be stopped halfway.
 pub const fn copied_bytes(draft: &Store) -> u64 {
     draft.draft.copied
 }
@@ -184,7 +196,8 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     }
 }
 
-fn copy(draft: &mut Store, source: &Store, name: &[u8]) {
+fn copy(draft: &mut Store, source: &mut Store, name: &[u8]) {
+    source.keys.share(name);
     if let Some(content) = source.keys.content(name) {
         draft.keys.restore(name, |object| *object = content.to_object().into_owned());
         if source.missing.contains(name) {

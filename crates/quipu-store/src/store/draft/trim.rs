@@ -1,5 +1,7 @@
 //! The periodic work of a draft: dropping the keys that it no longer needs, and cleaning up for the chain.
 
+use std::collections::BTreeSet;
+
 use super::feed::Hold;
 use super::{apply, copy, enter, leave, load, rebuild};
 use crate::collections::ENTRIES;
@@ -15,8 +17,9 @@ const LARGE: usize = 4 << 10;
 /// The time for which a large key stays after its last use, in milliseconds.
 const MAX_IDLE: u64 = 10_000;
 
-/// The time after which a counter with ids is copied again, in milliseconds. Only the source forgets ids.
-const MAX_AGE_OF_IDS: u64 = 60_000;
+/// The time after which a large key or a counter with ids is copied again, in milliseconds. A copy shares fewer
+/// blocks with each change, and only the source forgets ids.
+const MAX_AGE: u64 = 60_000;
 
 /// The number of held keys after which a draft that is nearly empty again frees its tables.
 const MANY_KEYS: usize = 1 << 16;
@@ -85,7 +88,7 @@ fn pin(draft: &Store, source: &mut Store) {
 }
 
 fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
-    let mut outdated = Vec::new();
+    let mut outdated = BTreeSet::new();
     source.feed.retain(&mut |name, hold: &mut Hold| {
         let content = draft.keys.content(name);
         let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE;
@@ -98,9 +101,9 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
             return false;
         }
         let has_ids = || content.and_then(Content::object).and_then(Object::ids).is_some();
-        if now.saturating_sub(hold.copied) >= MAX_AGE_OF_IDS && has_ids() {
+        if now.saturating_sub(hold.copied) >= MAX_AGE && (has_ids() || content.is_some_and(is_large)) {
             hold.copied = now;
-            outdated.push(name.to_vec());
+            outdated.insert(name.to_vec());
         }
         true
     });
@@ -113,7 +116,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     }
     let open = std::mem::take(&mut draft.draft.open);
     for frame in &open {
-        apply(draft, frame, &|name| outdated.iter().any(|other| other == name));
+        apply(draft, frame, &|name| outdated.contains(name));
     }
     draft.draft.open = open;
 }

@@ -254,6 +254,10 @@ impl Part for Ids {
 impl Container for Ids {
     type Snapshot<'a> = IdsSnapshot;
 
+    fn share(&mut self) {
+        self.table.share();
+    }
+
     fn new(seed: u64) -> Self {
         Self {
             table: Table::new(seed),

@@ -220,6 +220,10 @@ impl ScalarTable for FieldTable {
         Self { table: Table::new(seed), alive: Cells::default(), incremented: 0, schedule: None }
     }
 
+    fn share(&mut self) {
+        self.table.share();
+    }
+
     fn table(&self) -> &Table<Scalar> {
         &self.table
     }

@@ -345,6 +345,12 @@ impl Container for Members {
         Self::default()
     }
 
+    fn share(&mut self) {
+        if let Self::Large(large) = self {
+            large.table.share();
+        }
+    }
+
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.iter().any(|(_, additions)| additions.into_iter().any(test))
     }

@@ -233,6 +233,10 @@ impl Groups {
         self.by_name.values().flatten()
     }
 
+    pub(super) fn share(&mut self) {
+        self.by_name.values_mut().flatten().for_each(|group| group.pending.share());
+    }
+
     fn get(&self, name: &[u8], birth: u64) -> Option<&Group> {
         self.by_name.get(name)?.iter().find(|group| group.birth == birth)
     }

@@ -11,6 +11,10 @@ use crate::varint::{read, write};
 pub(super) struct IdSet(Sequence<Id>);
 
 impl IdSet {
+    pub(super) fn share(&mut self) {
+        self.0.share();
+    }
+
     /// Adds ids. Ascending ones that belong at the same place take little more time than one.
     pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
         let elements = ids.into_iter().map(|at| Element::Simple { incarnation: 0, at, value: &[] });

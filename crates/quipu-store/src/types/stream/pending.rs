@@ -38,6 +38,11 @@ pub(crate) struct PendingList {
 
 /// Reading.
 impl PendingList {
+    pub(super) fn share(&mut self) {
+        self.entries.share();
+        self.by_consumer.values_mut().for_each(IdSet::share);
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }

@@ -126,6 +126,12 @@ impl Container for Stream {
         Self::default()
     }
 
+    fn share(&mut self) {
+        self.entries.share();
+        self.late.share();
+        self.groups.share();
+    }
+
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.lasts.iter().any(|(dot, _)| test(*dot))
             || self.groups.all().any(|group| test(group.dot))

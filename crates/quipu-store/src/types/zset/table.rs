@@ -261,6 +261,11 @@ impl ScoreTable {
 impl ScalarTable for ScoreTable {
     type Entry = ScoreEntry;
 
+    fn share(&mut self) {
+        self.table.share();
+        self.order.share();
+    }
+
     fn table(&self) -> &Table<ScoreEntry> {
         &self.table
     }
