@@ -25,6 +25,7 @@ use self::compactor::{Compactor, CompactorJob};
 use crate::clock::instant;
 use crate::config::Fsync;
 use crate::storage::files::Directory;
+use crate::storage::watermark::Watermark;
 use crate::tasks::{lock, spawn_thread};
 
 /// Time for which a server that stops waits for a disk that refuses writes.
@@ -95,6 +96,7 @@ pub(crate) struct SnapshotResults {
 /// The state that all threads share.
 struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
+    watermark: Watermark,
     progress: watch::Sender<DiskProgress>,
     /// Positions up to which the WAL was handed over, written, and synced.
     sent: AtomicU64,
@@ -131,7 +133,11 @@ impl DiskState {
     /// Calls a function with the writer, and publishes the writer's progress.
     fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
+        let synced = writer.synced();
         let result = work(&mut writer);
+        if writer.synced() != synced {
+            self.watermark.set(writer.synced());
+        }
         self.written.store(writer.written(), Ordering::Relaxed);
         self.synced.store(writer.synced(), Ordering::Relaxed);
         self.memory.store(writer.memory() as u64, Ordering::Relaxed);
@@ -172,6 +178,7 @@ impl Disk {
         let (sender, progress) =
             watch::channel(DiskProgress { done: writer.end(), ..DiskProgress::default() });
         let state = Arc::new(DiskState {
+            watermark: Watermark::create(&directory.0, writer.synced()),
             progress: sender,
             sent: writer.end().into(),
             written: writer.written().into(),

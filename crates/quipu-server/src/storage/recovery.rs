@@ -17,6 +17,7 @@ use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
+use crate::storage::watermark::Watermark;
 
 /// The file that marks a directory which the release with format 4 has begun. The port of its server answers
 /// scrapers on other machines, so that an upgrade locks none out.
@@ -75,11 +76,19 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
     };
-    match identify(&writer, snapshot, content.store.directories.own(), config) {
+    let new = content.store.directories.own();
+    match identify(&writer, snapshot, new, config) {
         Ok(numbers) => content.store.directories.set_own(numbers),
         // Without a number the site adds to no stock.
         Err(error) if is_full(&error) => content.store.directories.set_own(Vec::new()),
         Err(error) => return Err(unusable(dir)(error)),
+    }
+    if let lost @ 1.. = Watermark::read(dir).saturating_sub(writer.end()) {
+        content.store.directories.set_own(data_dir::renumber(&files, new).map_err(unusable(dir))?);
+        notes.push(format!(
+            "the write-ahead log has lost {lost} bytes that were on disk: the site fetches them from the others, \
+             and votes only after a leader has added it again"
+        ));
     }
     let is_behind = is_torn
         || content.store.directories.own() == 0

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::manifest::{Manifest, file_name};
-use super::{File, Files, PART, identity, read_all, read_name, replace, write_name};
+use super::{File, Files, PART, identity, read_name, replace, write_name};
 
 /// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
@@ -48,7 +48,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
     // The copy knows of which directory it is one, but does not have its number.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        file => replace(to, identity::NAME, &read_all(&file?)?)?,
+        file => replace(to, identity::NAME, &identity::for_backup(&file?)?)?,
     }
     write_name(to, &name)?;
     manifest.write(to)?;

@@ -2,7 +2,7 @@
 //!
 //! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it
 //! knows every earlier sale, and no other site has the same number. A file with the number also has its own
-//! [mark](File::mark). In a copied directory, or one overwritten by a backup, this mark is another one.
+//! [mark](File::mark). In a copied directory this mark is another one, and a backup has none.
 //!
 //! The file `behind` says that other sites may have changes of this site that the directory lacks. It is
 //! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
@@ -47,6 +47,26 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
         Err(error) if !(has_number && is_same) => Err(error),
         _ => Ok(known.own),
     }
+}
+
+/// Gives a directory that has lost synced records the number `new`, before its [numbers](identify), and marks it
+/// as behind. A voter is known by the first number, and this one may have forgotten votes and entries.
+pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
+    let (mut known, _) = read(&files.open(NAME)?)?;
+    mark_behind(files, true)?;
+    if !known.own.contains(&new) {
+        known.own.insert(0, new);
+    }
+    write(files, &known)?;
+    Ok(known.own)
+}
+
+/// Returns the content of the file for a backup. It has no mark, which would fit again if the backup overwrote
+/// the original file.
+pub(super) fn for_backup(file: &impl File) -> io::Result<Vec<u8>> {
+    let bytes = read_all(file)?;
+    let numbers = bytes.iter().skip_while(|byte| **byte != b'\n');
+    Ok(b"backup".iter().chain(numbers).copied().collect())
 }
 
 /// Returns true if the directory is marked as behind.

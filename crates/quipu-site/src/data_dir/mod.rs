@@ -34,7 +34,7 @@ use std::io;
 use quipu_store::Rope;
 
 pub use backup::backup;
-pub use identity::{identify, is_behind, mark_behind};
+pub use identity::{identify, is_behind, mark_behind, renumber};
 pub use keeper::Keeper;
 pub use manifest::{file_name, has_manifest};
 pub use open::{Found, OpenError, open, read_name, read_record, write_name};

@@ -128,6 +128,34 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
 }
 
 #[test]
+fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
+    for is_truncated in [false, true] {
+        let mut voters = Voters::start();
+        add_jobs(&voters.sites[1], 2);
+        let dir = voters.sites[1].dir.0.clone();
+        assert_eq!(Process::run(&voters.sites[1].dir, "backup backup --data data").0, Some(0));
+        let length = voters.sites[1].newest("log-").metadata().unwrap().len();
+        // Without oslo, tokyo must have synced the pop.
+        voters.sites[2].kill();
+        assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"0\"");
+        voters.sites[..2].iter_mut().for_each(Site::kill);
+        if is_truncated {
+            voters.sites[1].newest("log-").set_len(length).unwrap();
+        }
+        for file in fs::read_dir(dir.join("backup")).unwrap().map(Result::unwrap).filter(|_| !is_truncated) {
+            fs::write(dir.join("data").join(file.file_name()), fs::read(file.path()).unwrap()).unwrap();
+        }
+        (1..3).for_each(|at| voters.restart(at));
+        let problem = || field(&voters.sites[2], "home_problem");
+        wait_for("the problem", || problem().contains("tokyo has another data directory").then_some(()));
+        assert_eq!(field(&voters.sites[2], "home_leader"), "");
+        voters.restart(0);
+        voters.until_whole();
+        assert_eq!(decided(&mut voters.sites[2].client(), "LPOP jobs"), "\"1\"");
+    }
+}
+
+#[test]
 fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     let mut voters = Voters::start();
     let [leader, lost, _] = voters.roles();
