@@ -187,6 +187,7 @@ tests:
       - { series: 'quipu_election_is_leader{instance="tokyo"}', values: "0x30" }
       - { series: 'quipu_election_spare_voters{instance="paris"}', values: "1x5 0x25" }
       - { series: 'quipu_election_spare_voters{instance="tokyo"}', values: "1x5 0x25" }
+      - { series: 'quipu_election_awaits_voters{instance="lima"}', values: "0x5 1x25" }
       - { series: 'quipu_election_leader_changes_total{instance="paris", range="0"}', values: "1x10 2 3 4x18" }
       - { series: 'quipu_election_leader_changes_total{instance="paris", range="1"}', values: "1x10 2+1x19" }
     alert_rule_test:
@@ -207,6 +208,14 @@ tests:
             exp_annotations:
               summary: The leader paris has no spare voter
               description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+      - { eval_time: 9m, alertname: QuipuFailoverSuspended }
+      - eval_time: 12m
+        alertname: QuipuFailoverSuspended
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: lima }
+            exp_annotations:
+              summary: The cluster of lima has too few voters for failover
+              description: Its home is fixed, so locks, pops and scripts fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
       - { eval_time: 13m, alertname: QuipuFrequentElections }
       - eval_time: 20m
         alertname: QuipuFrequentElections

@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: "The leader {{ $labels.instance }} has no spare voter"
           description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+      - alert: QuipuFailoverSuspended
+        expr: quipu_election_awaits_voters == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} has too few voters for failover"
+          description: Its home is fixed, so locks, pops and scripts fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
       - alert: QuipuFrequentElections
         expr: increase(quipu_election_leader_changes_total[15m]) > 5
         labels: { severity: warning }

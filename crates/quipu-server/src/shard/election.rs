@@ -26,6 +26,10 @@ const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it
     failover, run `quipu home --auto`";
 const AWAITS_VOTERS: &str = "the home is fixed until there are three voters: add sites, or a --witness";
 
+/// The problem of a home that was elected, and has become a fixed one without an operator's command.
+pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
+    resume once a third site or a witness has joined, and `quipu home SITE --fixed` keeps a fixed home";
+
 /// The history of a shard's elected home, as of the latest tick.
 #[derive(Default)]
 pub(crate) struct ElectionWatch {
@@ -118,7 +122,7 @@ impl ElectionWatch {
 
     /// Logs how a fixed home can become an elected one. Returns true once it has.
     fn advise(&mut self, site: &Site, has_flag: bool, logger: &Logger) -> bool {
-        let advice = match (site.awaits_election(), has_flag) {
+        let advice = match (site.awaited_election().is_some(), has_flag) {
             _ if site.is_loading() || site.only_reads() => None,
             (true, _) => Some(AWAITS_VOTERS),
             (false, true) => Some(IGNORED_FLAG),

@@ -6,7 +6,7 @@ use std::path::Path;
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Peer, Site, Wal};
-use quipu_store::{ELECTED, HOMES, MODES, Mode, Store, presets};
+use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, presets};
 
 use super::election;
 use crate::clock::steady;
@@ -27,6 +27,8 @@ pub(crate) struct HomeHealth {
     homes: BTreeMap<String, (&'static str, Option<String>)>,
     /// True if several sites have no home of all keys, and no operator has chosen that.
     is_missing: bool,
+    /// True if a home is fixed only because too few voters are left.
+    is_suspended: bool,
     /// The time since which there are problems.
     since: Option<u64>,
     /// The problems that were logged last.
@@ -67,7 +69,9 @@ impl HomeHealth {
 
     pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
         let problems = self.homes.values().filter_map(|(_, problem)| problem.as_deref());
-        problems.chain(self.is_missing.then_some(NO_HOME))
+        problems
+            .chain(self.is_missing.then_some(NO_HOME))
+            .chain(self.is_suspended.then_some(election::SUSPENDED))
     }
 
     /// Updates the state of the homes, and logs changes.
@@ -86,6 +90,7 @@ impl HomeHealth {
             (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
         });
         self.homes = fixed.chain(elected).collect();
+        self.is_suspended = is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
         self.is_missing =
             has_others && site.store.format() >= HOMES && !site.store.homes.all().contains_key(&b""[..]);
         if has_others

@@ -42,6 +42,11 @@ pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
     server.shards.iter().filter_map(of).collect()
 }
 
+/// Returns true if the home of some shard is fixed only until there are enough voters.
+pub(super) fn awaits_voters(server: &Server) -> bool {
+    server.shards.iter().any(|shard| shard.site.awaited_election().is_some())
+}
+
 pub(super) const fn role_name(role: Role) -> &'static str {
     match role {
         Role::Voter => "voter",

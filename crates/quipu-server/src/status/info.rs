@@ -8,7 +8,7 @@ use quipu_site::TopicKind;
 use quipu_site::Wal;
 use quipu_store::{DATABASES, Output, RaceKind};
 
-use super::election::{elections, role_name};
+use super::election::{awaits_voters, elections, role_name};
 use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::steady;
@@ -356,9 +356,10 @@ fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
 /// Writes the state of the first elected home, and with ranges a line for each.
 fn election(server: &Server, info: &mut Info) {
     let all = elections(server);
-    let is_electable = |shard: &Shard| shard.site.can_elect() && !shard.site.awaits_election();
+    let is_electable = |shard: &Shard| shard.site.can_elect() && shard.site.awaited_election().is_none();
     info.add_flag("home_elected", !all.is_empty());
     info.add_flag("home_electable", all.is_empty() && server.shards.iter().any(is_electable));
+    info.add_flag("home_awaits_voters", awaits_voters(server));
     let Some(first) = all.first() else { return };
     let (changes, recent_changes) = first.shard.election.leader_changes();
     info.add("home_leader", first.leader());

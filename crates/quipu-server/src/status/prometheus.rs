@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use quipu_site::{Peer, Wal};
 use quipu_store::{Policy, RaceKind};
 
-use super::election::{ShardElection, elections};
+use super::election::{ShardElection, awaits_voters, elections};
 use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
@@ -194,6 +194,8 @@ fn replication(server: &Server, page: &mut Page) {
 
 /// Writes the state of the elected home of each range. A read replica takes no part in elections.
 fn election(server: &Server, page: &mut Page) {
+    page.metric("quipu_election_awaits_voters", "1 while a home is fixed for lack of a third voter")
+        .value(u8::from(awaits_voters(server)));
     let mut all = elections(server);
     all.retain(|election| !election.shard.site.only_reads());
     let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {

@@ -1,7 +1,9 @@
 //! The work of the leader: it runs requests on a draft, and proposes each frame of the draft as an entry.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::{ChainReport, ELECTED, Frame, FrameError, Position, Store, Voter, continue_chain, draft};
+use quipu_store::{
+    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Voter, continue_chain, draft,
+};
 
 use super::host::Host;
 use super::session::{Arrival, Sessions};
@@ -177,7 +179,7 @@ impl Leader {
         raft.set_lag(self.draft.lag());
         self.enter(host.cx);
         draft::trim(&mut self.draft, host.cx.store, now.steady);
-        self.end_without_quorum(host.cx);
+        self.suspend_without_quorum(host.cx);
         self.leave(None, raft, host);
         if let Some(voters) = raft.next_voters() {
             self.propose_empty(Some(voters), raft, host);
@@ -208,12 +210,13 @@ impl Leader {
         Ok(())
     }
 
-    /// Makes this site a fixed home if too few sites are left. Two voters would fail twice as often as one.
-    fn end_without_quorum(&mut self, cx: &Cx<'_>) {
+    /// Makes this site a fixed home until there are three sites again. Two voters would fail twice as often as one.
+    fn suspend_without_quorum(&mut self, cx: &Cx<'_>) {
         let sites = members::names(cx.store).len();
         if sites < 2 || sites + members::witnesses(cx.store).len() < 3 {
             for prefix in members::prefixes_of(&self.draft, ELECTED) {
                 self.draft.set_home(&prefix, cx.name().as_str(), false);
+                self.draft.await_election(&prefix, Some(AwaitedElection::Suspended));
             }
         }
     }

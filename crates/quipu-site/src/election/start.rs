@@ -1,13 +1,13 @@
-//! The beginning of an elected home: the sites that could vote, and the wish of a cluster's founder.
+//! The beginning of an elected home: the sites that could vote, and the prefixes that wait for them.
 
-use quipu_store::{ELECTIONS, Voter, move_home};
+use quipu_store::{ELECTED, ELECTIONS, Store, Voter, elect_home, has_first_voters};
 
 use crate::home::Homes;
 use crate::protocol::Role;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
-/// Tells the store which sites could be the first voters. Begins to elect if the cluster was founded for that.
+/// Tells the store which sites could be the first voters. Elects the homes that have waited for them.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
     if cx.replica.is_loading() || cx.replica.only_reads() || cx.replica.clock().is_unverified() {
         return;
@@ -17,15 +17,34 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     }
     let candidates = candidates(links, peers, cx);
     cx.store.peers.note_candidates(candidates);
-    let is_home = cx.store.homes.home_of(b"").is_some_and(|(_, home)| home.site == cx.name().as_str());
-    if is_home
-        && members::awaits_election(cx.store)
-        && homes.readiness.decides(cx.store, cx.replica)
-        && move_home(cx.store, b"*", b"auto").is_ok()
-        || cx.store.homes.chain().is_some() && members::awaits_election(cx.store)
-    {
-        members::note_elected(cx.store);
+    let decides = homes.readiness.decides(cx.store, cx.replica);
+    for (prefix, _) in cx.store.awaited_elections() {
+        let site = cx.store.homes.all().get(&prefix).map(|home| home.site.as_str());
+        let is_over = match site {
+            Some(site) if site == cx.name().as_str() => decides && elect(&prefix, cx.store),
+            Some(site) => site == ELECTED,
+            None => !prefix.is_empty(),
+        };
+        if is_over {
+            cx.store.await_election(&prefix, None);
+        }
     }
+}
+
+/// Hands a prefix of this site to the elected home, and returns true. Only the home of all keys can begin a
+/// chain, so the prefix may have to move there first.
+fn elect(prefix: &[u8], store: &mut Store) -> bool {
+    if store.homes.chain().is_none() && !has_first_voters(store) {
+        return false;
+    }
+    if elect_home(store, prefix) {
+        return true;
+    }
+    let founder = store.homes.home_of(b"").map(|(_, home)| home.site.clone()).unwrap_or_default();
+    if store.peers.candidates().iter().any(|voter| voter.name.as_str() == founder) {
+        store.set_home(prefix, &founder, false);
+    }
+    false
 }
 
 /// Returns this site, the members that are in sync with it, and then the witnesses.

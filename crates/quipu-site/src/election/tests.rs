@@ -1,6 +1,6 @@
 //! Single steps of an elected home. `tests/faults` searches their combinations.
 
-use quipu_store::{Replies, Reply, play};
+use quipu_store::{AwaitedElection, Replies, Reply, play};
 
 use crate::testing::{Host, store, task};
 use crate::{Effect, Input, Now, Outcome, Role, Settings, Task};
@@ -256,6 +256,34 @@ fn the_home_becomes_fixed_on_request_and_when_two_sites_are_left() {
     assert_eq!(cluster.hosts[0].forget("oslo"), Ok(true));
     cluster.run(1000);
     assert_eq!(cluster.hosts[0].store.homes.home_of(b"").unwrap().1.site, "tokyo");
+}
+
+#[test]
+fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
+    // In the second case, only a prefix is elected, and another site than its leader can begin a chain.
+    for lines in
+        [&[][..], &["QUIPU.HOME ids: AUTO", "QUIPU.CONSISTENCY ids: DECISIONS", "QUIPU.HOME * tokyo"]]
+    {
+        let mut cluster = Cluster::of_three();
+        lines.iter().for_each(|line| _ = cluster.decide(0, line));
+        let state = |host: &mut Host| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
+        let before = state(&mut cluster.hosts[0]);
+        cluster.isolated.push(2);
+        cluster.hosts[0].store.remove_reserved(b"oslo");
+        cluster.run(1000);
+        assert_eq!(cluster.hosts[1].election(), None);
+        assert_eq!(cluster.hosts[1].awaited_election(), Some(AwaitedElection::Suspended));
+        cluster.isolated.clear();
+        for at in 0..2 {
+            cluster.step(at, Input::Unlinked("oslo".into()));
+            cluster.step(2, Input::Unlinked(cluster.hosts[at].name()));
+            let [one, oslo] = cluster.hosts.get_disjoint_mut([at, 2]).unwrap();
+            one.connect(oslo);
+        }
+        cluster.run(3000);
+        assert_eq!((state(&mut cluster.hosts[2]), cluster.hosts[2].awaited_election()), (before, None));
+        assert_eq!(cluster.decide(2, "SETNX ids:lock oslo"), Some(Reply::Integer(1)));
+    }
 }
 
 #[test]

@@ -4,16 +4,13 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{ELECTED, HOMES, MODES, Mode, Store};
+use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store};
 
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
 
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
-
-/// The field that exists from the founding with [`Settings::elects`] until the home is elected.
-const ELECTS: &[u8] = b"\0elects";
 
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -47,19 +44,10 @@ pub(crate) fn found(store: &mut Store, number: u64, settings: &Settings) {
         store.set_home(b"", store.id().node.as_str(), false);
     }
     if settings.elects {
-        store.write_reserved(ELECTS, b"1");
+        store.await_election(b"", Some(AwaitedElection::First));
     }
     set_modes(store, &settings.initial_modes);
     set_modes(store, &settings.modes);
-}
-
-/// Returns true if the cluster was founded to elect its home, and has not begun to.
-pub(crate) fn awaits_election(store: &Store) -> bool {
-    store.reserved_field(ELECTS).is_some()
-}
-
-pub(crate) fn note_elected(store: &mut Store) {
-    store.remove_reserved(ELECTS);
 }
 
 /// Returns the witnesses that have linked to a member, and were not forgotten since.

@@ -1,14 +1,13 @@
 //! Links: their beginning and end, what they send, and the part that each received message goes to.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::{OLDEST, Store, Voter, has_first_voters};
+use quipu_store::{AwaitedElection, OLDEST, Store, Voter, has_first_voters};
 
 use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::election::Presence;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust};
-use crate::replica::members;
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -100,9 +99,9 @@ impl Site {
         self.store.homes.chain().is_none() && has_first_voters(&self.store)
     }
 
-    /// Returns true if the cluster was founded to elect its home, and waits for enough voters.
-    pub fn awaits_election(&self) -> bool {
-        members::awaits_election(&self.store)
+    /// Returns the reason for which a fixed home becomes an elected one as soon as there are enough voters.
+    pub fn awaited_election(&self) -> Option<AwaitedElection> {
+        self.store.awaited_elections().into_iter().map(|(_, reason)| reason).max()
     }
 
     /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.

@@ -472,7 +472,7 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.state|changes", 4, READ).key(2, READS).doc("key cursor", "Reads the latest deltas"), OnKeys(state::changes)),
     (Spec::help("quipu.state|help"), OnKeys(|_, _, out| help("quipu.state", out))),
     (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
-        .doc("[prefix site|NONE|REMOVE [FORCE] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
+        .doc("[prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix LOCAL|DECISIONS|STRONG|REMOVE]", "Lists or sets consistency modes"), OnKeys(homes::consistency)),
     (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),

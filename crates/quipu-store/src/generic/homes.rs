@@ -23,13 +23,18 @@ pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
     args.len() == 2 || args.len() == 3 && !is(args[2], "force")
 }
 
-/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE] | prefix AUTO [site]]`: lists or changes homes.
-/// `*` is the default prefix.
+/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]`: lists or changes homes.
+/// `*` is the default prefix. `FIXED` keeps a home that waits for voters from becoming an elected one.
 pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
         [] => return reply(out, list(store)),
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
+        [prefix, site, fixed] if is(fixed, "fixed") && !is(site, "auto") => {
+            change_home(store, prefix, site, false)?;
+            store.await_election(named_prefix(prefix), None);
+            return reply(out, OK);
+        }
         [prefix, auto, leader] if is(auto, "auto") => {
             choose_leader(store, key_at(prefix), leader)?;
             return reply(out, OK);
@@ -45,8 +50,13 @@ pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result<(), St
     change_home(store, prefix, site, false).map_err(|error| error.to_string())
 }
 
+/// Returns the prefix that an argument names.
+fn named_prefix(argument: &[u8]) -> &[u8] {
+    Some(key_at(argument)).filter(|prefix| *prefix != b"*").unwrap_or_default()
+}
+
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
-    let prefix = Some(key_at(prefix)).filter(|prefix| *prefix != b"*").unwrap_or_default();
+    let prefix = named_prefix(prefix);
     store.require(HOMES, "homes")?;
     // A site can have this name.
     if is(site, "remove") && member(store, site).is_err() {

@@ -43,6 +43,16 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
     Ok(())
 }
 
+/// Hands a prefix from this site to the elected home, which begins if necessary. Its mode stays. Returns false
+/// if no chain can begin here and now.
+pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
+    let has_chain = begin_chain(store).is_ok();
+    if has_chain {
+        store.set_home(prefix, ELECTED, false);
+    }
+    has_chain
+}
+
 /// Returns true if the format and the linked sites allow a chain to begin.
 pub fn has_first_voters(store: &Store) -> bool {
     let voters = store.peers.candidates().get(..FIRST_VOTERS).unwrap_or_default();

@@ -5,6 +5,7 @@
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //! - `chain.rs`: the chain of an elected home. `draft/`: the copy in which its leader decides.
+//! - `elections.rs`: the prefixes that wait for an elected home.
 //!
 //! The parts:
 //!
@@ -23,6 +24,7 @@
 mod answers;
 pub(crate) mod chain;
 pub(crate) mod draft;
+pub(crate) mod elections;
 mod events;
 mod eviction;
 mod expiry;

@@ -37,7 +37,8 @@ impl PeerStatus {
         self.candidates = candidates;
     }
 
-    pub(super) fn candidates(&self) -> &[Voter] {
+    /// Returns the sites that could be the first voters of a chain.
+    pub fn candidates(&self) -> &[Voter] {
         &self.candidates
     }
 

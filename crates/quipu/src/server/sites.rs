@@ -131,9 +131,7 @@ impl ForgetCommand {
         let elections = wait_for_elections(&self.access, &failure, &|election| !election.has_voter(site))?;
         say(format!("{site} was removed from the cluster"));
         if elections.iter().any(Election::lacks_voters) {
-            say(
-                "fewer than three voters remain: unless there is a third site or a witness, the home becomes fixed",
-            );
+            say("fewer than three voters remain: the home is fixed until there is a third site or a witness");
         }
         Ok(ExitCode::SUCCESS)
     }

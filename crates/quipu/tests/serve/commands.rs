@@ -201,7 +201,7 @@ fn the_documentation_has_the_arguments_as_trees() {
             "key:0 [(BY pattern)] [(LIMIT offset count)] [(GET pattern)]... [ASC|DESC] [ALPHA] [(STORE destination:2)]",
         ),
         ("xinfo|stream", "key:0 [(FULL [(COUNT count)])]"),
-        ("quipu.home", "[(prefix site|NONE|REMOVE [FORCE])|(prefix AUTO [site])]"),
+        ("quipu.home", "[(prefix site|NONE|REMOVE [FORCE|FIXED])|(prefix AUTO [site])]"),
     ] {
         let docs = Tree::of(&mut site.client(), &format!("COMMAND DOCS {name} none"));
         assert_eq!((docs.parts.len(), syntax(docs.get(name).unwrap(), " ")), (2, wanted.to_owned()));

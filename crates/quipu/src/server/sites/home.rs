@@ -136,7 +136,11 @@ impl HomeCommand {
             report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
             return Ok(report);
         }
-        self.move_home(prefix, site)?;
+        // `FIXED` ends the wait for voters. Earlier releases refuse it, and a plain move has the better messages.
+        let cancels = self.fixed && !self.force && !was_elected;
+        if !(cancels && self.access.call(&["QUIPU.HOME", prefix, site, "FIXED"]).is_ok()) {
+            self.move_home(prefix, site)?;
+        }
         if let Some(leader) =
             before.first().and_then(|election| election.leader.as_ref()).filter(|_| self.force)
         {

@@ -179,7 +179,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
 }
 
 #[test]
-fn two_sites_that_remain_have_a_fixed_home() {
+fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 1);
     let [leader, other, lost] = voters.roles();
@@ -189,6 +189,21 @@ fn two_sites_that_remain_have_a_fixed_home() {
     quipu(other, &format!("forget {}", lost.name));
     until_field(other, "home0", &format!("site={},status=up", leader.name));
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
+    assert_eq!(other.metric("quipu_election_awaits_voters"), 1);
+    assert!(try_quipu(other, "doctor").1.contains("failover is suspended"));
+
+    let mut rome = Site::join("rome", leader);
+    until_field(other, "home_spare_voters", "1");
+    until_field(other, "home_awaits_voters", "0");
+
+    rome.kill();
+    for site in [leader, other] {
+        until_field(site, "home_spare_voters", "0");
+    }
+    quipu(other, "forget rome");
+    until_field(other, "home_awaits_voters", "1");
+    quipu(other, &format!("home {} --fixed", other.name));
+    until_field(other, "home_awaits_voters", "0");
 }
 
 #[test]
