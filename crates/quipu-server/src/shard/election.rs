@@ -30,6 +30,12 @@ const AWAITS_VOTERS: &str = "the home is fixed until there are three voters: add
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
     resume once a third site or a witness has joined, and `quipu home SITE --fixed` keeps a fixed home";
 
+/// The lag of the chain's clock that is a problem, in milliseconds.
+const NOTABLE_LAG: u64 = 500;
+
+const CLOCK_LAGS: &str = "the clock of the elected home is behind, so reads see its TTLs end early: it catches \
+    up once fewer than 20,000 locks are held";
+
 /// The history of a shard's elected home, as of the latest tick.
 #[derive(Default)]
 pub(crate) struct ElectionWatch {
@@ -180,7 +186,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
             format!("{causes}: restart or replace the missing voters")
         } else {
             // With less, this site is cut off from voters that the leader reaches.
-            return ("up", None);
+            return ("up", (status.lag >= NOTABLE_LAG).then(|| CLOCK_LAGS.to_owned()));
         };
         return ("up", Some(format!("the elected home has no spare voter, because {cause}")));
     }

@@ -370,6 +370,7 @@ fn election(server: &Server, info: &mut Info) {
     info.add_flag("home_relayed", first.status.is_relayed);
     info.add("home_leader_changes", changes);
     info.add("home_recent_leader_changes", recent_changes);
+    info.add("home_clock_lag_ms", first.status.lag);
     info.add("home_open_entries", first.status.open.0);
     info.add("home_open_bytes", first.status.open.1);
     info.add("home_draft_keys", first.status.draft.0);

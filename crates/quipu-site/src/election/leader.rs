@@ -17,6 +17,12 @@ use crate::replication::Peers;
 /// Minimum time between two entries that only report to garbage collection, in milliseconds.
 const REPORT_INTERVAL: u64 = 1000;
 
+/// The lag that the chain's clock makes up for only slowly, in milliseconds. Beyond it, the clock jumps.
+const MAX_LAG: u64 = 50;
+
+/// The time after which a leader tries again to prolong too many locks, in milliseconds.
+const CATCH_UP_INTERVAL: u64 = 30_000;
+
 /// The state of the leader in one term.
 pub(super) struct Leader {
     term: u64,
@@ -30,6 +36,10 @@ pub(super) struct Leader {
     proposed: u64,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
+    /// The position after whose commit the chain's clock jumps to this site's. No task runs until then.
+    catching_up: Option<Position>,
+    /// The steady time before which the leader does not try to catch up.
+    next_catch_up: u64,
 }
 
 impl Leader {
@@ -48,6 +58,8 @@ impl Leader {
             effects: Vec::new(),
             proposed: 0,
             successor: None,
+            catching_up: None,
+            next_catch_up: 0,
         };
         leader.propose_empty(None, raft, host);
         Ok(leader)
@@ -81,6 +93,7 @@ impl Leader {
     pub(super) fn has_work(&self, raft: &Raft, store: &Store) -> bool {
         (self.homes.has_requests() || self.draft.watches.has_ready() || draft::has_news(&self.draft, store))
             && raft.accepts_proposals()
+            && self.catching_up.is_none()
     }
 
     /// Takes an envelope that has arrived from the linked site `via`, or from this one.
@@ -154,6 +167,9 @@ impl Leader {
         let is_committed = |position: Position| position.term == committed.term && position <= committed;
         let released = self.effects.extract_if(.., |(position, _)| is_committed(*position));
         host.cx.out.extend(released.flat_map(|(_, effects)| effects));
+        if self.catching_up.take_if(|position| is_committed(*position)).is_some() {
+            self.end_lag(raft);
+        }
         if let Some((site, _)) = self.successor.take_if(|(_, position)| is_committed(*position))
             && site != host.cx.name()
         {
@@ -168,7 +184,7 @@ impl Leader {
             self.homes.unlink(site, &mut self.draft);
             host.cx.send(session.via, &Message::SessionLost { site: site.as_str(), session: session.number });
         }
-        if !raft.accepts_proposals() {
+        if !raft.accepts_proposals() || self.catching_up.is_some() {
             return;
         }
         self.serve(raft, peers, host);
@@ -189,6 +205,32 @@ impl Leader {
         {
             self.propose_empty(None, raft, host);
         }
+        if self.draft.lag() > MAX_LAG && now.steady >= self.next_catch_up {
+            self.catch_up(raft, host);
+        }
+    }
+
+    /// Prolongs all locks by the lag of the chain's clock, so that the clock can jump to this site's.
+    ///
+    /// Voters learn the clock from heartbeats, so it may jump only after the commit. A lock that was taken in
+    /// between would end early.
+    fn catch_up(&mut self, raft: &mut Raft, host: &mut Host<'_, '_>) {
+        self.enter(host.cx);
+        let lag = self.draft.lag();
+        let is_prolonged = draft::prolong_locks(&mut self.draft, host.cx.store, lag);
+        self.leave(None, raft, host);
+        if !is_prolonged {
+            self.next_catch_up = host.cx.now.steady + CATCH_UP_INTERVAL;
+        } else if raft.open().len() == 0 {
+            self.end_lag(raft);
+        } else {
+            self.catching_up = Some(raft.position());
+        }
+    }
+
+    fn end_lag(&mut self, raft: &mut Raft) {
+        self.draft.set_lag(0);
+        raft.set_lag(0);
     }
 
     /// Takes the homes that fixed ones have handed over. Fails with a move whose clock is behind the draft's.

@@ -85,6 +85,8 @@ pub struct ElectionStatus {
     pub open: (usize, usize),
     /// The number of keys in the leader's draft, and their size in bytes. Zeros at other sites.
     pub draft: (usize, usize),
+    /// The time by which the chain's clock is behind this site's, in milliseconds, if this site leads.
+    pub lag: u64,
 }
 
 /// The state of a voter, as one site sees it.
@@ -289,6 +291,7 @@ impl Election {
             connected_voters,
             elections,
             silence,
+            lag: raft.lag(),
             term: raft.term(),
             voters: raft.voters().to_vec(),
             applied: *applied,

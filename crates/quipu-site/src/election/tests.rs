@@ -308,6 +308,28 @@ fn a_lock_outlasts_a_leader_whose_clock_stood_still() {
 }
 
 #[test]
+fn a_slow_leader_leaves_no_lag_behind_and_its_locks_keep_their_time() {
+    let mut cluster = Cluster::with_slow_tokyo();
+    cluster.decide(0, "QUIPU.HOME * AUTO tokyo");
+    cluster.run(3000);
+    cluster.decide(0, "SET lock tokyo NX PX 3000");
+    let script = ["EVAL", "redis.call('HSET',KEYS[1],'a',1) redis.call('PEXPIRE',KEYS[1],3000)", "1", "hash"];
+    cluster
+        .ask(0, Task { commands: vec![script.map(serde_bytes::ByteBuf::from).into()], ..task("GET hash") });
+    cluster.decide(0, "QUIPU.HOME * AUTO oslo");
+    cluster.run(200);
+    cluster.decide(0, "SET fresh paris NX PX 1000");
+    let Reply::Integer(left) = cluster.hosts[0].call("PTTL fresh") else { panic!() };
+    assert!((700..=1000).contains(&left), "{left}");
+    cluster.run(1500);
+    let take =
+        |cluster: &mut Cluster| ["SETNX lock oslo", "SETNX hash oslo"].map(|line| cluster.decide(2, line));
+    assert_eq!(take(&mut cluster), [0, 0].map(|number| Some(Reply::Integer(number))));
+    cluster.run(800);
+    assert_eq!(take(&mut cluster), [1, 1].map(|number| Some(Reply::Integer(number))));
+}
+
+#[test]
 fn a_lock_outlasts_a_leader_that_took_over_the_slow_clock_of_a_fixed_home() {
     let mut cluster = Cluster::with_slow_tokyo();
     for line in ["QUIPU.HOME lock tokyo", "QUIPU.HOME lock AUTO"] {

@@ -28,7 +28,8 @@ use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
 pub use crate::store::draft::{
-    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, release, trim,
+    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, prolong_locks,
+    release, trim,
 };
 use crate::store::draft::{holds, load_swapped};
 use crate::types::{Fields, Kind, Stream};

@@ -19,15 +19,14 @@ pub(super) const QUEUES: [&str; 3] = ["LRANGE queue 0 -1", "LRANGE active 0 -1",
 /// A log that is not in strong mode. Only scripts use it.
 pub(super) const SCRIPTED: &str = "scripted";
 
-/// The TTL of the key that shows the clock of decisions, in milliseconds.
+/// The TTL of a lock that outlasts the run, in milliseconds. Its elapsed part shows the clock on which locks expire.
 const LONG_TTL: i64 = 1_000_000;
 
 // Arguments end with spaces, so the scripts have tabs instead.
 const RUN: &str = "return\tredis.call(ARGV[1],KEYS[1],unpack(ARGV,2))";
 const IF_HOLDER: &str =
     "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
-const READ_CLOCK: &str =
-    "redis.call('SET',KEYS[1],1,'PX',ARGV[1])\treturn\tredis.call('PEXPIRETIME',KEYS[1])";
+const READ_CLOCK: &str = "redis.call('SET',KEYS[1],1,'NX','PX',ARGV[1])\treturn\tredis.call('PTTL',KEYS[1])";
 
 /// Something that a client does.
 #[derive(Clone, Copy, Debug)]
@@ -469,7 +468,7 @@ impl Cluster {
                 locks.hold(*client, *since, now).and_then(|()| self.check_token(at, *client, *since))
             }
             (Purpose::Extend(client), Reply::Integer(1)) => locks.hold(*client, *since, now),
-            (Purpose::ReadClock, Reply::Integer(expiry)) => locks.note_clock(expiry - LONG_TTL, *since, now),
+            (Purpose::ReadClock, Reply::Integer(left)) => locks.note_clock(LONG_TTL - left, *since, now),
             (Purpose::Accesses(indexes, _), _) if replies.len() >= indexes.len() => {
                 indexes.iter().zip(replies).try_for_each(|(index, reply)| logs.complete(*index, reply))
             }

@@ -6,8 +6,10 @@
 //! It shares the blocks of a large collection with the source, until either store changes them.
 //!
 //! - `feed.rs`: the source's side. `trim.rs`: dropping keys, and cleaning up for the chain.
+//! - `locks.rs`: prolonging locks before the chain's clock catches up.
 
 mod feed;
+mod locks;
 mod trim;
 
 use std::collections::VecDeque;
@@ -23,6 +25,7 @@ use crate::keyspace::Keyspace;
 use crate::types::Change;
 use feed::CausalFrame;
 pub(super) use feed::Feed;
+pub use locks::prolong_locks;
 use trim::LeftoverSweep;
 pub use trim::{memory, trim};
 
