@@ -1,5 +1,6 @@
 //! The shards of a command, on a server that has several.
 
+use quipu_site::Place;
 use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_keys, scan_keys};
 
 use super::commands::{self, Response, Result};
@@ -89,7 +90,8 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
         Routing::All
             if session.is_touring()
                 || command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
-                    && server.shards.iter().any(|shard| shard.site.may_forward()) =>
+                    && server.shards.iter().any(|shard| shard.site.may_forward())
+                || !session.transaction().is_running() && flushes_strong_keys(server, call) =>
         {
             session.run_at_each_home(server, call)?;
         }
@@ -112,6 +114,14 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
     }
     session.use_shard(server, range)?;
     Ok(true)
+}
+
+/// Returns true if a command that changes all keys must run at the home of some shard.
+fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
+    let is_at_home = |Shard { site, .. }: &Shard| {
+        site.may_forward() && site.place(Database::STORED, command, &args[1..], true) != Place::Everywhere
+    };
+    command.is_store() && command.writes && server.shards.iter().any(is_at_home)
 }
 
 /// Returns the reply to a command that reads the keys of all shards, or `None` for any other.

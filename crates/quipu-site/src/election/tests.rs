@@ -1,9 +1,9 @@
 //! Single steps of an elected home. `tests/faults` searches their combinations.
 
-use quipu_store::{AwaitedElection, Replies, Reply, play};
+use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::testing::{Host, store, task};
-use crate::{Effect, Input, Now, Outcome, Role, Settings, Task};
+use crate::{Effect, Input, Now, Outcome, Place, Role, Settings, Task};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
@@ -283,6 +283,27 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
         cluster.run(3000);
         assert_eq!((state(&mut cluster.hosts[2]), cluster.hosts[2].awaited_election()), (before, None));
         assert_eq!(cluster.decide(2, "SETNX ids:lock oslo"), Some(Reply::Integer(1)));
+    }
+}
+
+#[test]
+fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
+    let mut cluster = Cluster::of_three();
+    let at_home = |cluster: &Cluster| {
+        [&["FLUSHALL"][..], &["FLUSHDB", "ASYNC"], &["SWAPDB", "0", "1"]].map(|args| {
+            let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
+            let command = CommandSpec::find(&args).unwrap();
+            cluster.hosts[2].place(Database::STORED, command, &args[1..], false) != Place::Everywhere
+        })
+    };
+    for (line, expected) in [
+        ("QUIPU.CONSISTENCY rack::attack: STRONG", false),
+        ("SETNX rack::attack:1 1", true),
+        ("DEL rack::attack:1", false),
+        ("QUIPU.CONSISTENCY ids: STRONG", true),
+    ] {
+        cluster.decide(0, line);
+        assert_eq!(at_home(&cluster), [expected; 3], "{line}");
     }
 }
 

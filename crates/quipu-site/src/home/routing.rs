@@ -1,6 +1,6 @@
 //! The place at which a command runs.
 
-use quipu_store::{CommandSpec, Database, ELECTED, Mode, Store, flag};
+use quipu_store::{CommandSpec, Database, ELECTED, Mode, Store, flag, presets};
 
 use crate::protocol::Task;
 use crate::replica::Replica;
@@ -63,8 +63,24 @@ pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> P
     };
     match command.only_key(arguments) {
         Some(key) => place_of(store, key, from),
+        None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => place_of_all_keys(store),
         None => place_of_keys(store, call, from),
     }
+}
+
+/// Returns the place of a command that changes all keys: the home of the first strong prefix. The prefixes that
+/// every cluster has count only if they are in use, so that a flush needs no home without strong keys.
+#[cold]
+fn place_of_all_keys(store: &Store) -> Place {
+    let is_default =
+        |prefix: &[u8]| presets().any(|preset| preset.is_default && preset.prefix.as_bytes() == prefix);
+    let mut strong =
+        store.homes.modes().filter(|(_, mode)| *mode == Mode::Strong).map(|(prefix, _)| prefix).peekable();
+    if strong.peek().is_none() {
+        return Place::Everywhere;
+    }
+    let key = strong.find(|prefix| !is_default(prefix)).or_else(|| store.any_strong_key());
+    key.map_or(Place::Everywhere, |key| place_of(store, key, Mode::Strong))
 }
 
 fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {

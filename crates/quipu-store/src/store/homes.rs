@@ -13,7 +13,7 @@ use super::Store;
 use super::fences::{Doubt, EPOCHS, Fences, old_token};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
-use crate::database::key_at;
+use crate::database::{RESERVED, key_at};
 use crate::format::SERIES;
 use crate::keyspace::Content;
 use crate::mode::Mode;
@@ -386,6 +386,14 @@ impl Store {
     pub fn set_mode(&mut self, prefix: &[u8], mode: Option<Mode>) {
         let epoch = self.homes.choices.get(prefix).map_or(0, |choice| choice.epoch) + 1;
         self.decide(&Change::Mode { prefix: Bytes::new(prefix), choice: ModeChoice { epoch, mode } });
+    }
+
+    /// Returns a key in the mode `strong`, of any database. It may have to look at all names.
+    pub fn any_strong_key(&self) -> Option<&[u8]> {
+        let mut names = self.keys.table().iter().map(|(name, _)| name);
+        names
+            .find(|name| self.homes.mode_of(name) == Mode::Strong && *name != RESERVED && self.has(name))
+            .map(key_at)
     }
 
     /// Passes a home on from this site, which may still wait for the `time` of the home's clock.
