@@ -153,7 +153,7 @@ pub(crate) fn names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str
     names
 }
 
-/// Returns the number of voters that a site reaches, itself included.
+/// Returns the number of working voters that a site reaches, itself included.
 pub(crate) fn reachable_voters(site: &Site, status: &ElectionStatus) -> usize {
     status.voters.iter().filter(|voter| site.presence_of(voter) == Presence::Reachable).count()
 }
@@ -167,6 +167,10 @@ pub(crate) fn spare_voters(site: &Site, status: &ElectionStatus) -> isize {
 pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, Option<String>) {
     let causes = [
         (Presence::Unreachable, ["cannot be reached"; 2]),
+        (
+            Presence::Stalled,
+            ["is loading, or has a full or hung disk", "are loading, or have a full or hung disk"],
+        ),
         (
             Presence::Replaced,
             ["has another data directory or --vote no", "have another data directory or --vote no"],
@@ -190,7 +194,8 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         };
         return ("up", Some(format!("the elected home has no spare voter, because {cause}")));
     }
-    let is_away = |voter: &Voter| site.presence_of(voter) == Presence::Unreachable;
+    let is_away =
+        |voter: &Voter| matches!(site.presence_of(voter), Presence::Unreachable | Presence::Stalled);
     let force = "run `quipu home SITE --force`";
     let cure = if site.misses_shared_log() {
         "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()

@@ -217,6 +217,11 @@ impl Raft {
         self.log.open_bytes() + self.held.bytes()
     }
 
+    /// Returns true if the latest heartbeat of another site says that it [is loading](RaftHost::is_loading).
+    pub(crate) fn is_loading(&self, name: NodeName) -> bool {
+        self.contacts.latest(name).is_some_and(|site| site.is_loading)
+    }
+
     /// Returns records that replace all earlier ones. See [`RaftLog::checkpoint`].
     pub(crate) fn checkpoint(&self) -> Vec<Rope> {
         self.log.checkpoint()

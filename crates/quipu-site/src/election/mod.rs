@@ -98,6 +98,8 @@ pub enum Presence {
     Unreachable,
     /// A site has the voter's name, but another data directory or no vote.
     Replaced,
+    /// The voter is linked, but acknowledges nothing: its disk is full or hangs, or it is loading.
+    Stalled,
 }
 
 impl Election {
@@ -264,6 +266,15 @@ impl Election {
 
     pub(crate) fn uncommitted_bytes(&self) -> usize {
         self.joined.as_ref().map_or(0, |joined| joined.raft.uncommitted_bytes())
+    }
+
+    /// Returns true if a voter, which can be this site, says that it accepts no entries now.
+    pub(crate) fn is_stalled(&self, voter: NodeName, me: NodeName) -> bool {
+        if voter == me {
+            self.host.is_unwritable
+        } else {
+            self.active().is_some_and(|joined| joined.raft.is_loading(voter))
+        }
     }
 
     /// Returns the latest term, and true if this site is its leader.

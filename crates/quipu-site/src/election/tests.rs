@@ -3,7 +3,7 @@
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::testing::{Host, store, task};
-use crate::{Effect, Input, Now, Outcome, Place, Role, Settings, Task};
+use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
@@ -304,6 +304,23 @@ fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
     ] {
         cluster.decide(0, line);
         assert_eq!(at_home(&cluster), [expected; 3], "{line}");
+    }
+}
+
+#[test]
+fn a_voter_whose_disk_hangs_is_no_spare_for_any_site() {
+    let mut cluster = Cluster::of_three();
+    let oslo = *cluster.hosts[0]
+        .election()
+        .unwrap()
+        .voters
+        .iter()
+        .find(|voter| voter.name == "oslo".into())
+        .unwrap();
+    for (hangs, presence) in [(true, Presence::Stalled), (false, Presence::Reachable)] {
+        cluster.hosts[2].note_unwritable(hangs);
+        cluster.run(200);
+        assert!(cluster.hosts.iter().all(|host| host.presence_of(&oslo) == presence));
     }
 }
 

@@ -91,7 +91,13 @@ impl Site {
         } else {
             return Presence::Unreachable;
         };
-        if directory == Some(voter.directory) { Presence::Reachable } else { Presence::Replaced }
+        if directory != Some(voter.directory) {
+            Presence::Replaced
+        } else if self.election.is_stalled(voter.name, self.name()) {
+            Presence::Stalled
+        } else {
+            Presence::Reachable
+        }
     }
 
     /// Returns true if the home is fixed, and this site has links to enough voters for an elected one.
