@@ -23,6 +23,8 @@ pub(super) struct Acknowledgements {
 
 impl Acknowledgements {
     pub(super) fn push(&mut self, position: Position, wal_end: u64) {
+        let latest = self.unsynced.back().map_or(self.synced, |(latest, _)| *latest);
+        assert!(position.term >= latest.term, "{position:?} is acknowledged after {latest:?}");
         self.unsynced.truncate(MAX_SYNCS - 1);
         self.unsynced.push_back((position, wal_end));
     }

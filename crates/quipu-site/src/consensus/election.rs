@@ -197,7 +197,7 @@ impl Raft {
         self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock: None }, host);
     }
 
-    fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
+    pub(super) fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
         host.append(self.log.set_vote(ballot.term, Some(ballot.candidate)));
         self.elections.pre_vote = None;
         self.elections.unsynced_vote = Some((ballot, host.sync()));

@@ -123,6 +123,9 @@ impl Raft {
     }
 
     pub(super) fn take_office(&mut self, host: &mut dyn RaftHost) {
+        let term = self.term();
+        assert_eq!(self.log.voted_for(), Some(self.me), "a leader without its own vote in term {term}");
+        assert!(!self.me.is_witness && !self.is_leader(), "a witness or a leader wins term {term}");
         let since = self.uptime.now();
         self.elections.note_leader(self.log.term(), since);
         self.following = None;

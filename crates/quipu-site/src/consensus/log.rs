@@ -39,7 +39,9 @@ impl RaftEntry {
 
 /// The state that the consensus records of a WAL add up to.
 ///
-/// A method that changes persistent state returns the record that the caller must append.
+/// A method that changes persistent state returns the record that the caller must append. It asserts Raft's
+/// invariants first, because a voter that stops does no harm, and one that breaks them does. Callers must have
+/// checked what comes from a peer.
 #[derive(Debug, Default)]
 pub struct RaftLog {
     owner: Option<RecordOwner>,
@@ -115,12 +117,16 @@ impl RaftLog {
 
     #[must_use]
     pub(super) fn set_vote(&mut self, term: u64, voted_for: Option<Voter>) -> Rope {
+        assert!(term >= self.term, "the term goes back from {} to {term}", self.term);
+        let is_free = term > self.term || self.voted_for.is_none() || self.voted_for == voted_for;
+        assert!(is_free, "a second vote in term {term}: for {voted_for:?} after {:?}", self.voted_for);
         (self.term, self.voted_for) = (term, voted_for);
         self.vote_record()
     }
 
     #[must_use]
     pub(super) fn set_witnessed(&mut self, position: Position) -> Rope {
+        assert!(position > self.last(), "a witness goes back from {:?} to {position:?}", self.last());
         self.witnessed = position;
         self.record(RecordBody::Witnessed(position))
     }
@@ -128,6 +134,11 @@ impl RaftLog {
     /// Appends a new entry after its predecessor, which the log must contain.
     #[must_use]
     pub(super) fn append(&mut self, entry: RaftEntry) -> Rope {
+        let RaftEntry { position, previous, .. } = entry;
+        assert!(entry.is_well_formed(), "the entry {position:?} cannot follow {previous:?}");
+        assert!(position.term <= self.term, "the entry {position:?} is from after term {}", self.term);
+        assert!(self.contains(previous), "the log lacks {previous:?}, the predecessor of {position:?}");
+        assert!(previous.index >= self.commit_index, "the entry {position:?} replaces a committed one");
         let record = self.entry_record(&entry);
         self.push(entry);
         record
@@ -140,6 +151,7 @@ impl RaftLog {
 
     /// Removes the entries up to a committed one, and all entries that conflict with it.
     pub(super) fn set_applied(&mut self, applied: Position) {
+        assert!(applied.index >= self.applied.index, "{applied:?} is applied after {:?}", self.applied);
         self.applied = applied;
         self.remove_up_to(applied.index);
         // Entries that do not descend from a committed one can never be committed.

@@ -27,6 +27,15 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
 }
 
 #[test]
+#[should_panic(expected = "a second vote in term 1")]
+fn a_planted_double_vote_stops_at_an_assertion() {
+    let mut cluster = TestCluster::led("vvv");
+    let (candidate, last) = (cluster.raft(C).me, cluster.raft(C).position());
+    cluster
+        .with(B, |raft, host| raft.grant_vote(Ballot { candidate, term: 1, last, is_pre_vote: false }, host));
+}
+
+#[test]
 fn an_idle_cluster_keeps_its_leader_and_writes_nothing() {
     let mut cluster = TestCluster::led("vvvs");
     let written = |cluster: &TestCluster| cluster.sites.iter().map(|site| site.host.wal.len()).sum::<usize>();
