@@ -1,12 +1,13 @@
 //! The state of the links to other sites, without sockets. `replication` moves the bytes.
 //!
-//! - `state.rs`: one link.
+//! - `state.rs`: one link. `keepalive.rs`: signs of life during long work.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 //!
-//! Imports: `clock`, `logging`, `net`, `pubsub`.
+//! Imports: `clock`, `logging`, `metrics`, `net`, `pubsub`, `tasks`.
 
 mod chunks;
 pub(crate) mod fuzzing;
+pub(crate) mod keepalive;
 mod queues;
 pub(crate) mod state;
 #[cfg(test)]

@@ -344,6 +344,22 @@ impl Link {
         Ok((bytes, next))
     }
 
+    /// Returns the message that says that this site is alive but busy, if the other one knows it.
+    pub(crate) fn keepalive(
+        &self,
+        SiteStatus { is_overloaded, may_evict, .. }: SiteStatus,
+    ) -> Option<Vec<u8>> {
+        let ack = Signal::Ack { received: self.acknowledged, is_overloaded, is_busy: true, may_evict };
+        self.has_signals.then(|| frame(Vec::new(), &ack.encode()).ok()).flatten()
+    }
+
+    /// Counts the bytes of [keepalives](Self::keepalive), which the other site acknowledges like any others.
+    pub(crate) fn note_keepalives(&mut self, bytes: usize, now: u64) {
+        if bytes > 0 {
+            self.window.send(bytes, now);
+        }
+    }
+
     /// Notes that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
     pub(crate) fn note_written(&mut self, unwritten: usize) -> bool {
         if unwritten == 0 {

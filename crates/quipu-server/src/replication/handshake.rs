@@ -66,7 +66,7 @@ impl Transport {
 pub(crate) async fn accept(
     shard: ShardHandle,
     mut reader: impl AsyncRead + Unpin,
-    mut writer: impl AsyncWrite + Unpin,
+    mut writer: impl AsyncWrite + Send + Unpin + 'static,
     transport: Transport,
     hello: Vec<u8>,
 ) -> io::Result<()> {
@@ -125,7 +125,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
-    (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+    (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Send + Unpin + 'static),
     transport: Transport,
     (ours, asked): &(Hello, Now),
 ) -> io::Result<()> {
@@ -202,7 +202,7 @@ fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
 async fn run(
     shard: &ShardHandle,
     mut reader: impl AsyncRead + Unpin,
-    mut writer: impl AsyncWrite + Unpin,
+    writer: impl AsyncWrite + Send + Unpin + 'static,
     transport: Transport,
     theirs: &Hello,
 ) -> Result<(), ShardMoved> {
@@ -214,6 +214,7 @@ async fn run(
         sleep(3 * HEARTBEAT_INTERVAL).await;
         linked = shard.get()?.site.link(theirs);
     }
+    let mut writer = shard.global().keepalives.share(writer);
     let mut batch = WriteBatch::default();
     let result = match linked {
         Ok(false) => return Ok(()),
@@ -227,6 +228,7 @@ async fn run(
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(shard, &mut reader, name) => result,
             };
+            writer.end_batch(None);
             shard.with(|shard, global| shard.end_link(global, name))?;
             result
         }

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Input, Peer};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncWriteExt, BufReader};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use crate::clock::{instant, steady};
+use crate::link::keepalive::SharedWriter;
 use crate::link::state::{AfterBatch, BATCH, HEARTBEAT_INTERVAL, Link, Received, SiteStatus};
 use crate::net::framing::receive_bytes;
 use crate::server::ShardHandle;
@@ -45,10 +46,17 @@ impl WriteBatch {
     }
 }
 
+/// The bytes to write, and what follows them.
+struct NextBatch {
+    bytes: Vec<u8>,
+    next: AfterBatch,
+    keepalive: Option<Vec<u8>>,
+}
+
 /// Offers room to the site, and sends the queued messages.
 pub(crate) async fn write_all(
     shard: &ShardHandle,
-    writer: &mut (impl AsyncWrite + Unpin),
+    writer: &mut SharedWriter,
     (name, wake): (NodeName, &Notify),
     batch: &mut WriteBatch,
 ) -> io::Result<()> {
@@ -56,7 +64,8 @@ pub(crate) async fn write_all(
     let urgency = Rc::clone(shard.get()?.requests.urgency(name));
     loop {
         let begin = instant();
-        let (bytes, next) = shard.with(|shard, global| next_batch(shard, global, name))??;
+        let NextBatch { bytes, next, keepalive } =
+            shard.with(|shard, global| next_batch(shard, global, name, writer))??;
         let is_small = bytes.len() < BATCH / 2;
         *batch = WriteBatch { bytes, written: 0 };
         while !batch.rest().is_empty() {
@@ -72,6 +81,7 @@ pub(crate) async fn write_all(
         }
         *batch = WriteBatch::default();
         writer.flush().await?;
+        writer.end_batch(keepalive);
         if next != AfterBatch::Continue {
             tokio::select! {
                 _ = timeout(HEARTBEAT_INTERVAL, wake.notified()) => {}
@@ -125,8 +135,14 @@ pub(crate) async fn read_all(
 }
 
 /// Takes the next bytes for a site, or returns the reason for which its link ends.
-fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Result<(Vec<u8>, AfterBatch)> {
-    const NOTHING: (Vec<u8>, AfterBatch) = (Vec::new(), AfterBatch::AwaitProgress);
+fn next_batch(
+    shard: &mut Shard,
+    global: &mut Global,
+    name: NodeName,
+    writer: &SharedWriter,
+) -> io::Result<NextBatch> {
+    const NOTHING: NextBatch =
+        NextBatch { bytes: Vec::new(), next: AfterBatch::AwaitProgress, keepalive: None };
     let now = steady();
     let is_busy = global.script.is_paused();
     let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
@@ -147,7 +163,10 @@ fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Res
     };
     let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
     link.check()?;
-    link.take_batch(room, status, now)
+    // The site's step can take long, so keepalives may flow until here.
+    link.note_keepalives(writer.begin_batch(), now);
+    let (bytes, next) = link.take_batch(room, status, now)?;
+    Ok(NextBatch { bytes, next, keepalive: link.keepalive(status) })
 }
 
 fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {

@@ -3,6 +3,7 @@
 use super::eviction::DraftReleases;
 use super::script::PausedScript;
 use crate::config::Config;
+use crate::link::keepalive::Keepalives;
 use crate::logging::Logger;
 use crate::metrics::counters::Counters;
 use crate::metrics::latency::Latency;
@@ -25,6 +26,7 @@ pub(crate) struct Global {
     pub(crate) migration: Migration,
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
+    pub(crate) keepalives: Keepalives,
     pub(super) releases: DraftReleases,
     /// True once the log needs no advice about a fixed home. One message covers all ranges.
     pub(crate) has_advised: bool,
@@ -43,6 +45,7 @@ impl Global {
             migration: Migration::default(),
             counters: Counters::default(),
             latency: Latency::default(),
+            keepalives: Keepalives::default(),
             releases: DraftReleases::default(),
             has_advised: false,
         }

@@ -259,6 +259,22 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 }
 
 #[test]
+fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
+    let voters = Voters::start();
+    let mut client = voters.sites[voters.roles()[1]].client();
+    let members = (0..10_000).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
+    assert_eq!(decided(&mut client, &format!("SADD large {members}")), ":10000");
+    // A busy machine can cause an election too, but not in each attempt.
+    wait_for("a script without an election", || {
+        let term = field(&voters.sites[voters.until_whole()], "home_term");
+        let reply =
+            client.call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
+        (reply.contains("runs too long") && field(&voters.sites[voters.until_whole()], "home_term") == term)
+            .then_some(())
+    });
+}
+
+#[test]
 fn election_is_switched_on_and_off_under_load() {
     let voters = Voters::launch([""; 3]);
     let [paris, tokyo, oslo] = &voters.sites;
