@@ -57,6 +57,11 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     digest.digest().bytes()
 }
 
+/// Returns a digest of a recorded reply.
+pub fn digest_of_reply(recorded: &[u8]) -> [u8; 20] {
+    sha1_smol::Sha1::from(recorded).digest().bytes()
+}
+
 /// Returns true if the [`digest`] of a key is cheap. This takes constant time.
 pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     if store.state_size(name) > MAX_SMALL_BYTES {

@@ -102,7 +102,7 @@ pub use command::{
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
-pub use digest::{digest, is_small};
+pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, refuse_unknown, run};
 pub use format::{ELECTIONS, FORMAT, HOMES, MODES, OLDEST};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};

@@ -112,14 +112,15 @@ impl Leader {
         if arrival == Arrival::Stray || envelope.content.is_empty() {
             return Ok(arrival);
         }
-        match Message::decode(envelope.content) {
-            Some(Message::Requests { incarnation, version, before, requests })
+        match postcard::take_from_bytes(envelope.content) {
+            Ok((Message::Requests { incarnation, version, before, requests }, rest))
                 if incarnation.node == site =>
             {
                 let version = wire::decode(version).map_err(Reason::damaged)?;
                 self.homes.receive(incarnation, before, version, requests, peers, &mut self.draft);
+                self.homes.receive_previews(site, postcard::from_bytes(rest).unwrap_or_default());
             }
-            Some(Message::Script { hash, text }) => {
+            Ok((Message::Script { hash, text }, _)) => {
                 self.homes.receive_script(site, hash, text.map(|text| &text[..]));
             }
             _ => return Err(Reason::damaged(())),

@@ -3,7 +3,7 @@
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::testing::{Host, store, task};
-use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task};
+use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
@@ -322,6 +322,27 @@ fn a_voter_whose_disk_hangs_is_no_spare_for_any_site() {
         cluster.run(200);
         assert!(cluster.hosts.iter().all(|host| host.presence_of(&oslo) == presence));
     }
+}
+
+#[test]
+fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
+    let mut cluster = Cluster::of_three();
+    let [old, new] = ["a", "b"].map(|letter| letter.repeat(10_000));
+    cluster.decide(0, &format!("SETNX page {old}"));
+    let written = |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.end()).sum::<u64>();
+    let before = written(&cluster);
+    for at in 0..3 {
+        assert_eq!(cluster.decide(at, "GET page"), Some(bulk(&old)));
+    }
+    let request = cluster.ask(1, Task { watched: Some(Vec::new()), ..task("GET page") });
+    cluster.run(200);
+    assert_eq!(cluster.reply(request), Some(Reply::Array(vec![bulk(&old)])));
+    assert!(written(&cluster) - before < 10_000);
+
+    let lines = ["GET page", &format!("SET page {new}"), "GET page"];
+    let requests = lines.map(|line| cluster.ask(2, task(line)));
+    cluster.run(200);
+    assert_eq!([0, 2].map(|at| cluster.reply(requests[at])), [Some(bulk(&old)), Some(bulk(&new))]);
 }
 
 #[test]

@@ -160,6 +160,10 @@ pub(super) fn error(text: &str) -> Vec<u8> {
     record(|reply| reply.error(text))
 }
 
+pub(super) fn status(text: &str) -> Vec<u8> {
+    record(|reply| reply.status(text))
+}
+
 /// Returns true if a command that waits has found nothing.
 pub(super) fn is_null(reply: &[u8]) -> bool {
     // A null takes one byte, and other replies can be large.

@@ -8,6 +8,7 @@ use quipu_store::Store;
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
+use super::previews::PreviewDigests;
 use super::scripts::LinkScripts;
 use crate::protocol::Task;
 use crate::replication::MAX_SILENCE;
@@ -52,6 +53,7 @@ pub(super) struct ReceivedRequest {
     pub(super) known: u64,
     pub(super) to: ReplyTo,
     pub(super) task: Task,
+    pub(super) previews: PreviewDigests,
 }
 
 impl Inbox {
@@ -72,6 +74,15 @@ impl Inbox {
             self.bytes += request.task.size();
             self.order.push_back(serial);
             self.requests.insert(serial, request);
+        }
+    }
+
+    /// Adds the digests that have arrived behind a request.
+    pub(super) fn add_previews(&mut self, serial: u64, previews: PreviewDigests) {
+        // This limits their memory by that of the task.
+        let fits = |request: &&mut ReceivedRequest| previews.len() <= request.task.commands.len();
+        if let Some(request) = self.requests.get_mut(&serial).filter(fits) {
+            request.previews = previews;
         }
     }
 

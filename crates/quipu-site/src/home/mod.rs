@@ -17,6 +17,7 @@
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
+//! - `previews.rs`: keeps the replies of reads out of the results.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks. `channels.rs`: Pub/Sub.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `wal`.
@@ -27,6 +28,7 @@ pub(crate) mod escrow;
 pub(crate) mod executor;
 mod inbox;
 mod orphans;
+pub(crate) mod previews;
 pub(crate) mod readiness;
 pub(crate) mod requests;
 pub(crate) mod routing;
@@ -51,6 +53,7 @@ use escrow::Escrow;
 use executor::{Executor, TaskScope, error, is_null, load_watched};
 use inbox::{Inbox, ReceivedRequest};
 use orphans::Orphans;
+use previews::PreviewDigests;
 use readiness::Readiness;
 use requests::Requests;
 use routing::{home_of, is_elsewhere};
@@ -213,7 +216,7 @@ impl Homes {
                 Some(_) if self.blocked.has(to.id()) => {}
                 Some(mut task) => {
                     watch::check_expiry(&mut task, cx.store);
-                    self.run_or_block(to, task, peers, cx);
+                    self.run_or_block(to, task, &Vec::new(), peers, cx);
                 }
             }
         }
@@ -245,8 +248,17 @@ impl Homes {
                     known,
                     to,
                     task: task.into_owned(),
+                    previews: Vec::new(),
                 });
             }
+        }
+    }
+
+    /// Receives the digests of a peer's previews, by the serial numbers of its requests.
+    pub(crate) fn receive_previews(&mut self, name: NodeName, previews: Vec<(u64, PreviewDigests)>) {
+        let inbox = self.inboxes.entry(name).or_default();
+        for (serial, digests) in previews {
+            inbox.add_previews(serial, digests);
         }
     }
 
@@ -333,12 +345,19 @@ impl Homes {
     }
 
     /// Executes a task and replies, unless its client has to wait for an element.
-    fn run_or_block(&mut self, to: ReplyTo, task: Task, peers: &Peers, cx: &mut Cx<'_>) {
+    fn run_or_block(
+        &mut self,
+        to: ReplyTo,
+        task: Task,
+        previews: &PreviewDigests,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) {
         let reply = self.run_for(to, &task, peers, cx);
         if task.waits().is_some() && is_null(&reply) {
             self.blocked.add(to, task, &mut self.escrow, cx.store);
         } else {
-            self.reply(to, reply, cx);
+            self.reply(to, previews::abbreviate(&task, previews, reply), cx);
         }
     }
 
@@ -398,7 +417,7 @@ impl Homes {
     }
 
     fn serve_request(&mut self, request: ReceivedRequest, peers: &Peers, cx: &mut Cx<'_>) {
-        let ReceivedRequest { version, known, to, mut task } = request;
+        let ReceivedRequest { version, known, to, mut task, previews } = request;
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only it can deny a result.
             let has_key = cx.source.is_some()
@@ -423,7 +442,7 @@ impl Homes {
             load_watched(&task, cx.store, cx.source.as_deref_mut());
             self.positions.check(&mut task, &version, known, cx);
         }
-        self.run_or_block(to, task, peers, cx);
+        self.run_or_block(to, task, &previews, peers, cx);
     }
 
     /// Serves the blocked clients for whom there are elements now. The caller commits the results.
@@ -477,7 +496,8 @@ impl Homes {
         }
         if is_remote && self.is_congested(to.incarnation.node, peers, cx) {
             // The task is a received request again, and runs once its site is no longer congested.
-            let request = ReceivedRequest { version: Arc::default(), known: 0, to, task };
+            let request =
+                ReceivedRequest { version: Arc::default(), known: 0, to, task, previews: Vec::new() };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
         let reply = self.run_for(to, &task, peers, cx);

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId, wire};
-use quipu_store::Store;
+use quipu_store::{ELECTED, Store};
 use serde_bytes::Bytes;
 
 use super::blocked::Blocked;
 use super::executor::put_back;
+use super::previews::Previews;
 use super::routing::home_of;
 use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
@@ -22,6 +23,9 @@ const TIMEOUT: u64 = 10_000;
 
 /// Size of a message at which further requests wait for the next one, in bytes.
 const MAX_BATCH: usize = 1 << 20;
+
+/// Maximum size of all [previews](Previews), in bytes. The results of further reads have their replies.
+const MAX_PREVIEWS: usize = 64 << 20;
 
 /// Time after which a request is sent again, in milliseconds.
 const AGAIN: u64 = 1000;
@@ -47,6 +51,8 @@ pub(crate) struct Requests {
     last: u64,
     /// The size of the open requests, in bytes.
     bytes: usize,
+    /// The size of their previews, in bytes.
+    preview_bytes: usize,
     /// The numbers of the open requests that were sent, by serial number. Each serial number gets a result,
     /// so the ranges of answered ones that all sites remember have no lasting gaps.
     sent: BTreeMap<u64, u64>,
@@ -81,6 +87,7 @@ struct Request {
     withdrawal: Option<Withdrawal>,
     /// The number of changes of each key that is watched by version, when the request began.
     changes: Vec<u64>,
+    previews: Previews,
 }
 
 /// The reason for which a home shall not execute a request any more.
@@ -130,6 +137,7 @@ impl Requests {
             repeat: 0,
             waits: task.waits().is_some(),
             withdrawal: None,
+            previews: Previews::default(),
             changes: versioned_keys(&task).map(|name| store.watches.watch(name)).collect(),
             task,
         };
@@ -203,8 +211,19 @@ impl Requests {
         let needs_all = requests.iter().any(|(_, task)| versioned_keys(task).next().is_some());
         let version = wire::encode(&if needs_all { cx.store.version() } else { cx.store.frontier() });
         let version = Bytes::new(&version);
+        let digests = |(serial, _): &(u64, _)| {
+            let digests = self.open.get(self.sent.get(serial)?)?.previews.digests();
+            (!digests.is_empty()).then_some((*serial, digests))
+        };
+        let previews: Vec<_> = requests.iter().filter_map(digests).collect();
         let requests = requests.iter().map(|(serial, task)| (*serial, Cow::Borrowed(&**task))).collect();
-        cx.send(home, &Message::Requests { incarnation, version, before: self.before(), requests });
+        let mut message =
+            Message::Requests { incarnation, version, before: self.before(), requests }.encode();
+        if home.as_str() == ELECTED && !previews.is_empty() {
+            // Earlier releases ignore the bytes behind a message.
+            message.extend(postcard::to_extend(&previews, Vec::new()).unwrap_or_default());
+        }
+        cx.out.push(Effect::Send(home, message.into()));
     }
 
     /// Returns true if requests for a home wait to be sent.
@@ -279,6 +298,10 @@ impl Requests {
         self.bytes
     }
 
+    pub(crate) const fn preview_bytes(&self) -> usize {
+        self.preview_bytes
+    }
+
     pub(crate) fn home_of(&self, number: u64) -> Option<NodeName> {
         self.open.get(&number).map(|request| request.home)
     }
@@ -316,6 +339,10 @@ impl Requests {
         outbox.scripts.prepare(&mut task, format, cx.store, |script| {
             cx.out.push(Effect::Send(home, script.encode().into()));
         });
+        if request.serial.is_none() && home.as_str() == ELECTED {
+            request.previews = Previews::of(&task, cx.store, MAX_PREVIEWS.saturating_sub(self.preview_bytes));
+            self.preview_bytes += request.previews.bytes();
+        }
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;
             self.sent.insert(self.last_serial, number);
@@ -334,7 +361,9 @@ impl Requests {
         match request.withdrawal {
             Some(Withdrawal::Cancelled) => _ = put_back(&request.task, &reply, cx.store),
             Some(Withdrawal::Recalled) if reply.is_empty() => {}
-            _ => cx.out.push(Effect::Answer(number, Outcome::Reply(reply))),
+            _ => cx
+                .out
+                .push(Effect::Answer(number, Outcome::Reply(request.previews.expand(&request.task, reply)))),
         }
     }
 
@@ -343,6 +372,7 @@ impl Requests {
         let request = self.open.remove(&number)?;
         self.outboxes.entry(request.home).and_modify(|outbox| outbox.remove(number, request.repeat));
         self.bytes -= request.size;
+        self.preview_bytes -= request.previews.bytes();
         self.timed.remove(&number);
         if let Some(serial) = request.serial {
             self.sent.remove(&serial);

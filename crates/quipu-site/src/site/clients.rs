@@ -307,9 +307,9 @@ impl Site {
         self.election.copied_bytes()
     }
 
-    /// Returns the memory of the elected home's entries that are not committed yet, in bytes.
+    /// Returns the memory of the elected home's uncommitted entries, and of the replies that await them, in bytes.
     pub fn uncommitted_bytes(&self) -> usize {
-        self.election.uncommitted_bytes()
+        self.election.uncommitted_bytes() + self.homes.requests.preview_bytes()
     }
 
     /// Lets another voter lead, if this site does. Returns that voter.
