@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::elections::{self, AwaitedElection};
 use super::fences::{Doubt, EPOCHS, Fences, old_token};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
@@ -394,6 +395,29 @@ impl Store {
         names
             .find(|name| self.homes.mode_of(name) == Mode::Strong && *name != RESERVED && self.has(name))
             .map(key_at)
+    }
+
+    /// Returns the prefixes that wait for an elected home, in order.
+    pub fn awaited_elections(&self) -> Vec<(Vec<u8>, AwaitedElection)> {
+        let read = |(field, value): (Vec<u8>, Vec<u8>)| {
+            let is_first = value == AwaitedElection::First.value();
+            (
+                field[elections::FIELD.len()..].to_vec(),
+                if is_first { AwaitedElection::First } else { AwaitedElection::Suspended },
+            )
+        };
+        let mut all: Vec<_> = self.reserved_fields(elections::FIELD).into_iter().map(read).collect();
+        all.sort();
+        all
+    }
+
+    /// Makes a prefix wait for an elected home, or ends that with `None`.
+    pub fn await_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
+        let field = [elections::FIELD, prefix].concat();
+        match reason {
+            Some(reason) => self.write_reserved(&field, reason.value()),
+            None => self.remove_reserved(&field),
+        }
     }
 
     /// Passes a home on from this site, which may still wait for the `time` of the home's clock.
