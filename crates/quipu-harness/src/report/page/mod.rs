@@ -37,7 +37,9 @@ pub use data::{
 };
 pub use diagram::{SMALL_RUN_MESSAGES_MAX, diagram_svg};
 pub use from_run::RunLabels;
-pub(crate) use from_run::{from_trace, subject};
+pub(crate) use from_run::from_trace;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use from_run::subject;
 pub use list::{ListedRun, render_list};
 
 use text::escape;
