@@ -11,7 +11,7 @@ use crate::{Site, TIMEOUT, TempDir, wait_for};
 
 /// The status, the head and the body of a response.
 pub(crate) struct Response {
-    status: u16,
+    pub(crate) status: u16,
     head: String,
     pub(crate) body: Value,
 }
@@ -50,7 +50,7 @@ pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<T
     BufReader::new(stream)
 }
 
-fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
+pub(crate) fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
     let mut text = String::new();
     open(port, line, head, body).read_to_string(&mut text).unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap();

@@ -37,6 +37,7 @@ mod metrics;
 mod migration;
 mod nats;
 mod nats_setups;
+mod pairwise;
 mod process;
 mod prometheus;
 mod protocol;

@@ -1,0 +1,273 @@
+//! Every pair of features, under every operation: one set of invariants holds before and after it.
+
+mod cluster;
+mod table;
+
+use cluster::Cluster;
+use table::{Combination, Home, Operation, Topology};
+
+use crate::settings::refusal;
+use crate::{Client, TempDir, http, wait_for};
+
+/// The keys that no operation is about. With shards, they are in both ranges.
+const BYSTANDERS: [&str; 4] = ["bar", "foo", "session:1", "session:2"];
+
+/// The queue has this many jobs of a kilobyte.
+const JOBS: usize = 4000;
+
+#[test]
+#[ignore = "needs nats-server and openssl"]
+fn every_pair_of_features_survives_a_restart() {
+    check_all(Operation::Restart);
+}
+
+#[test]
+#[ignore = "needs nats-server and openssl"]
+fn every_pair_of_features_survives_a_restore() {
+    check_all(Operation::Restore);
+}
+
+#[test]
+#[ignore = "needs nats-server and openssl"]
+fn every_pair_of_features_survives_a_move() {
+    check_all(Operation::Move);
+}
+
+#[test]
+#[ignore = "needs nats-server and openssl"]
+fn every_pair_of_features_survives_the_replacement_of_a_site() {
+    check_all(Operation::Forget);
+}
+
+#[test]
+#[ignore = "needs nats-server and openssl"]
+fn every_pair_of_features_survives_a_flush() {
+    check_all(Operation::Flush);
+}
+
+#[test]
+fn shards_without_a_shared_log_are_refused() {
+    assert!(refusal(&TempDir::new(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log"));
+}
+
+#[expect(clippy::print_stdout, reason = "the last line names the combination that has failed")]
+fn check_all(operation: Operation) {
+    for features in table::combinations().filter(|features| features.operation == operation) {
+        println!("{features:?}");
+        let mut trial = Trial::start(features);
+        trial.check_invariants();
+        trial.operate();
+        trial.check_invariants();
+        trial.check_failover();
+        trial.call_every_command();
+    }
+}
+
+/// A cluster, and what its clients have been told.
+struct Trial {
+    cluster: Cluster,
+    count: u64,
+    popped: usize,
+    locks: usize,
+}
+
+impl Trial {
+    fn start(features: Combination) -> Self {
+        let mut trial = Self { cluster: Cluster::start(features), count: 0, popped: 0, locks: 0 };
+        trial.until_protected();
+        trial.fill();
+        trial
+    }
+
+    fn fill(&mut self) {
+        let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
+        for key in BYSTANDERS {
+            assert_eq!(cluster.call(port, &format!("SET {key} kept EX 9000")), "+OK");
+        }
+        let jobs: Vec<_> = (0..JOBS).map(job).collect();
+        for jobs in jobs.chunks(50) {
+            assert!(cluster.call(port, &format!("RPUSH jobs {}", jobs.join(" "))).starts_with(':'));
+        }
+        (self.count, self.popped, self.locks) = (0, 0, 0);
+    }
+
+    fn operate(&mut self) {
+        let cluster = &mut self.cluster;
+        let last = cluster.sites.len() - 1;
+        match cluster.features.operation {
+            Operation::Restart => {
+                cluster.sites.iter_mut().for_each(cluster::Server::kill);
+                (0..=last).for_each(|at| cluster.restart(at));
+            }
+            Operation::Restore => {
+                cluster.quipu("backup backup --data paris");
+                self.check_invariants();
+                self.cluster.sites[0].kill();
+                self.cluster.restore("paris", "backup");
+                self.cluster.restart(0);
+            }
+            Operation::Move if cluster.features.topology == Topology::Shards => {
+                cluster.add_site("lima", "--hold 1");
+                let line = format!("move 0 --to 127.0.0.1:{}", cluster.sites[last + 1].port);
+                cluster.quipu_at(&cluster.sites[0], &line);
+            }
+            Operation::Move => cluster.quipu_at(&cluster.sites[0], "home tokyo"),
+            Operation::Forget => {
+                let name = cluster.sites.remove(last).name;
+                // Through a shared log, only silence shows that a site is gone.
+                let is_linked = |members: String| {
+                    members.split("*[").any(|it| it.contains(name) && it.contains("\"linked\""))
+                };
+                wait_for("the end of the links", || {
+                    (!is_linked(cluster.call(cluster.sites[0].port, "QUIPU.MEMBERS"))).then_some(())
+                });
+                cluster.quipu_at(&cluster.sites[0], &format!("forget {name}"));
+                cluster.add_site("lima", "");
+            }
+            Operation::Flush => {
+                assert_eq!(cluster.call(cluster.sites[last].port, "FLUSHALL"), "+OK");
+                cluster.until_everywhere("DBSIZE", ":0");
+                self.fill();
+            }
+        }
+    }
+
+    fn check_invariants(&mut self) {
+        self.until_protected();
+        self.check_counts();
+        self.check_locks();
+        self.check_queue();
+        self.check_users();
+        for key in BYSTANDERS {
+            self.cluster.until_everywhere(&format!("GET {key}"), "\"kept\"");
+        }
+    }
+
+    /// Waits until every range of every site could lose a voter.
+    fn until_protected(&self) {
+        for site in self.cluster.sites.iter().filter(|_| self.cluster.features.home != Home::Fixed) {
+            wait_for(&format!("a spare voter at {}", site.name), || {
+                let info = self.cluster.call(site.port, "INFO replication");
+                let mut spares = info.split("spare_voters").skip(1).peekable();
+                (spares.peek().is_some() && spares.all(|rest| rest[1..].starts_with('1'))).then_some(())
+            });
+        }
+    }
+
+    /// Adds at every site. A caching client hears of it.
+    fn check_counts(&mut self) {
+        let cluster = &self.cluster;
+        cluster.until_everywhere("EXISTS count", if self.count == 0 { ":0" } else { ":1" });
+        let cache = cluster.features.has_tracking.then(|| self.caching_client());
+        for site in &cluster.sites {
+            let reply = cluster.call(site.port, "INCR count");
+            assert!(reply.starts_with(':'), "{reply}");
+            self.count += 1;
+        }
+        if cluster.features.has_http {
+            let port = cluster.sites[1].http_port();
+            let response = http::request(port, "POST /v1/counters/count", &cluster.authorization(), "");
+            assert_eq!(response.status, 200, "{}", response.body);
+            self.count += 1;
+        }
+
+        cluster.until_everywhere("GET count", &format!("\"{}\"", self.count));
+        if let Some(mut cache) = cache {
+            assert!(cache.reply().starts_with(">[\"invalidate\""));
+        }
+    }
+
+    fn caching_client(&self) -> Client {
+        let mut client = self.cluster.client(self.cluster.sites[1].port);
+        client.call("HELLO 3");
+        client.expect(&[("CLIENT TRACKING ON", "+OK")]);
+        assert!(!client.call("GET count").starts_with('-'));
+        client
+    }
+
+    /// Lets all sites race for a new lock, and for all earlier ones.
+    fn check_locks(&mut self) {
+        let cluster = &self.cluster;
+        // In the local mode, each site decides for itself.
+        let sites = if cluster.features.mode == "local" { &cluster.sites[1..2] } else { &cluster.sites };
+        for lock in 0..=self.locks {
+            let command = format!("SET lock:{lock} held NX EX 9000");
+            let replies: Vec<_> = std::thread::scope(|scope| {
+                let racers: Vec<_> =
+                    sites.iter().map(|site| scope.spawn(|| cluster.call(site.port, &command))).collect();
+                racers.into_iter().map(|racer| racer.join().unwrap()).collect()
+            });
+            let count = |expected| replies.iter().filter(|reply| *reply == expected).count();
+            let holders = usize::from(lock == self.locks);
+            assert_eq!(
+                (count("+OK"), count("$-1")),
+                (holders, sites.len() - holders),
+                "{command}: {replies:?}"
+            );
+        }
+        cluster.until_everywhere(&format!("EXISTS lock:{}", self.locks), ":1");
+        self.locks += 1;
+    }
+
+    /// Pops a job while the sites have no room for a second copy of the queue.
+    fn check_queue(&mut self) {
+        let cluster = &self.cluster;
+        cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
+        for site in &cluster.sites {
+            let info = cluster.call(site.port, "INFO memory");
+            let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split('\\').next()).unwrap();
+            let limit = used.parse::<usize>().unwrap() + 500 * JOBS;
+            assert_eq!(cluster.call(site.port, &format!("CONFIG SET maxmemory {limit}")), "+OK");
+        }
+
+        assert_eq!(cluster.call(cluster.sites[1].port, "LPOP jobs"), format!("\"{}\"", job(self.popped)));
+        self.popped += 1;
+        cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
+        cluster.until_everywhere("CONFIG SET maxmemory 0", "+OK");
+    }
+
+    fn check_users(&self) {
+        for site in self.cluster.sites.iter().filter(|_| self.cluster.features.has_acl) {
+            let mut client = Client::connect(site.port);
+            client.expect(&[("GET bar", "-NOAUTH Authentication required."), ("AUTH app app", "+OK")]);
+            assert!(client.call("FLUSHALL").starts_with("-NOPERM"));
+            if self.cluster.features.has_http {
+                assert_eq!(http::request(site.http_port(), "POST /v1/counters/count", "", "").status, 401);
+            }
+        }
+    }
+
+    /// Kills a site, which is usually the leader. The others must still know the locks.
+    fn check_failover(&mut self) {
+        if self.cluster.features.home != Home::Fixed {
+            self.cluster.sites.remove(0);
+            self.cluster.until_everywhere("SET lock:0 stolen NX", "$-1");
+        }
+    }
+
+    /// Calls every command with arguments that it may not expect. This comes last, because it ruins the data.
+    fn call_every_command(&self) {
+        // These end the server, or reply outside the protocol.
+        const SKIPPED: [&str; 3] = ["shutdown", "sync", "psync"];
+        let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
+        let list = cluster.call(port, "COMMAND LIST");
+        let names: Vec<_> =
+            list.split('"').skip(1).step_by(2).filter(|name| !SKIPPED.contains(name)).collect();
+        assert!(names.len() > 200, "{list}");
+
+        for name in names {
+            for arguments in ["", "bar", "count 0.01"] {
+                let command = format!("{} {arguments}", name.replace('|', " "));
+                let reply = cluster.client(port).try_call(&command);
+                assert!(reply.is_ok(), "{command}: {reply:?}");
+            }
+        }
+        for server in cluster.sites.iter().chain(&cluster.witness) {
+            assert!(!server.log().contains("panic"), "{}", server.name);
+        }
+    }
+}
+
+fn job(number: usize) -> String {
+    format!("{number:01000}")
+}

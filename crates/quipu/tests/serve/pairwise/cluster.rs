@@ -1,0 +1,178 @@
+//! The processes of one combination, and clients that find their way among them.
+
+use std::fs;
+use std::process::Command;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
+use super::table::{Combination, Home, Topology};
+use crate::nats::Nats;
+use crate::process::Process;
+use crate::tls::certificates;
+use crate::{Client, TempDir, free_ports, wait_for};
+
+const USERS: &str =
+    "user default off\nuser admin on >secret ~* &* +@all\nuser app on >app ~* &* +@all -flushall\n";
+
+/// The errors of a command that has not run, and that a client repeats.
+const TRANSIENT: [&str; 3] = ["-LOADING", "-CLUSTERDOWN", "-TRYAGAIN"];
+
+pub(super) struct Server {
+    pub(super) name: &'static str,
+    pub(super) port: u16,
+    options: String,
+    process: Option<Process>,
+}
+
+impl Server {
+    pub(super) fn http_port(&self) -> u16 {
+        self.port + 5
+    }
+
+    pub(super) fn log(&self) -> String {
+        self.process.as_ref().map(Process::output).unwrap_or_default()
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.process = None;
+    }
+}
+
+pub(super) struct Cluster {
+    pub(super) features: Combination,
+    /// The servers that hold data. The first one has founded the cluster.
+    pub(super) sites: Vec<Server>,
+    pub(super) witness: Option<Server>,
+    nats: Option<Nats>,
+    dir: TempDir,
+}
+
+impl Cluster {
+    pub(super) fn start(features: Combination) -> Self {
+        let dir = TempDir::new();
+        fs::write(dir.0.join("users.acl"), USERS).unwrap();
+        if features.has_tls {
+            certificates(&dir.0, &["site"]);
+        }
+        let nats = (features.topology != Topology::Links).then(Nats::start);
+        let mut cluster = Self { features, sites: Vec::new(), witness: None, nats, dir };
+
+        cluster.add_site("paris", "");
+        cluster.add_site("tokyo", "");
+        if features.home == Home::Witness {
+            cluster.witness = Some(cluster.launch_new("oslo", "--witness"));
+        } else {
+            cluster.add_site("oslo", "");
+        }
+        cluster
+    }
+
+    /// Starts another site, and waits until it serves clients.
+    pub(super) fn add_site(&mut self, name: &'static str, options: &str) {
+        let Combination { mode, policy, has_http, .. } = self.features;
+        let options = format!("--consistency {mode} --maxmemory-policy {policy} {options}");
+        let mut site = self.new_server(name, &options);
+        if has_http {
+            site.options += &format!(" --http {}", site.http_port());
+        }
+        site.process = Some(self.launch(&site));
+        self.call(site.port, "DBSIZE");
+        self.sites.push(site);
+    }
+
+    pub(super) fn restart(&mut self, at: usize) {
+        self.sites[at].process = Some(self.launch(&self.sites[at]));
+    }
+
+    /// Replaces the data directory of a site that is down by a copy of another directory.
+    pub(super) fn restore(&self, name: &str, backup: &str) {
+        fs::remove_dir_all(self.dir.0.join(name)).unwrap();
+        assert!(
+            Command::new("cp")
+                .args(["-r", backup, name])
+                .current_dir(&self.dir.0)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    fn launch_new(&self, name: &'static str, options: &str) -> Server {
+        let server = self.new_server(name, options);
+        Server { process: Some(self.launch(&server)), ..server }
+    }
+
+    fn new_server(&self, name: &'static str, options: &str) -> Server {
+        let Combination { home, topology, has_acl, has_tls, .. } = self.features;
+        let port = free_ports();
+        let peer = self.sites.first().map(|first| format!("--peer 127.0.0.1:{}", first.port));
+        let replication = self.nats.as_ref().map(Nats::option).or(peer).unwrap_or_default();
+        let flags = [
+            (home != Home::Fixed, "--failover"),
+            (topology == Topology::Shards, "--ranges 2"),
+            (has_acl, "--aclfile users.acl --secret sesame"),
+            (
+                has_tls,
+                "--tls-cert-file site.crt --tls-key-file site.key --tls-ca-cert-file ca.crt --tls-cluster yes",
+            ),
+        ];
+        let flags: Vec<_> = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
+        let options =
+            format!("--site {name} --port {port} --data {name} {replication} {} {options}", flags.join(" "));
+        Server { name, port, options, process: None }
+    }
+
+    fn launch(&self, server: &Server) -> Process {
+        let arguments: Vec<_> = ["serve"].into_iter().chain(server.options.split_whitespace()).collect();
+        let mut process = Process::spawn(&self.dir, server.name, &arguments, &[]);
+        process.client(server.port);
+        process
+    }
+
+    /// Runs a command of `quipu`, which must succeed.
+    pub(super) fn quipu(&self, line: &str) {
+        let (code, output) = Process::run(&self.dir, line);
+        assert_eq!(code, Some(0), "quipu {line}: {output}");
+    }
+
+    /// Does the same against a site.
+    pub(super) fn quipu_at(&self, site: &Server, line: &str) {
+        let login = if self.features.has_acl { "--user admin --requirepass secret" } else { "" };
+        self.quipu(&format!("{line} --server 127.0.0.1:{} {login}", site.port));
+    }
+
+    /// Returns a client that may run all commands.
+    pub(super) fn client(&self, port: u16) -> Client {
+        let mut client = Client::connect(port);
+        if self.features.has_acl {
+            assert_eq!(client.until("AUTH admin secret", |reply| !reply.starts_with("-LOADING")), "+OK");
+        }
+        client
+    }
+
+    /// Returns the header with which that client's user logs in over HTTP.
+    pub(super) fn authorization(&self) -> String {
+        let header = format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode("admin:secret"));
+        if self.features.has_acl { header } else { String::new() }
+    }
+
+    /// Calls a command at a server, or where that redirects it.
+    pub(super) fn call(&self, first: u16, command: &str) -> String {
+        let mut port = first;
+        wait_for(&format!("{command:.40} at {first}"), || {
+            let reply = self.client(port).call(command);
+            let moved = reply.strip_prefix("-MOVED ").and_then(|rest| rest.rsplit_once(':'));
+            port = moved.map_or(first, |(_, port)| port.parse().unwrap());
+            let is_final = moved.is_none() && !TRANSIENT.iter().any(|error| reply.starts_with(error));
+            is_final.then_some(reply)
+        })
+    }
+
+    /// Waits until a command has this reply at every site.
+    pub(super) fn until_everywhere(&self, command: &str, expected: &str) {
+        for site in &self.sites {
+            let what = format!("{expected} for {command} at {}", site.name);
+            wait_for(&what, || (self.call(site.port, command) == expected).then_some(()));
+        }
+    }
+}

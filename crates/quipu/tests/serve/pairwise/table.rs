@@ -1,0 +1,106 @@
+//! The features of the server, and a few combinations of them that contain every pair.
+
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Home {
+    Fixed,
+    Elected,
+    /// Elected by two sites and a witness.
+    Witness,
+}
+
+/// The topology. Shards need a shared log, so the two are one dimension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Topology {
+    Links,
+    SharedLog,
+    Shards,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Operation {
+    Restart,
+    Restore,
+    Move,
+    Forget,
+    Flush,
+}
+
+/// One cluster, and what an operator does to it.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the features are independent")]
+pub(super) struct Combination {
+    pub(super) operation: Operation,
+    pub(super) home: Home,
+    pub(super) mode: &'static str,
+    pub(super) policy: &'static str,
+    pub(super) topology: Topology,
+    pub(super) has_acl: bool,
+    pub(super) has_tls: bool,
+    pub(super) has_tracking: bool,
+    pub(super) has_http: bool,
+}
+
+const OPERATIONS: [Operation; 5] =
+    [Operation::Restart, Operation::Restore, Operation::Move, Operation::Forget, Operation::Flush];
+
+/// The number of values of each dimension, in the order of the fields of [`Combination`].
+const SIZES: [usize; 9] = [OPERATIONS.len(), 3, 3, 3, 3, 2, 2, 2, 2];
+
+/// The index of a value in each dimension.
+type Row = [usize; SIZES.len()];
+
+/// Two dimensions, each with the index of a value.
+type Pair = [(usize, usize); 2];
+
+impl Combination {
+    fn of(row: Row) -> Self {
+        let [operation, home, mode, policy, topology, acl, tls, tracking, http] = row;
+        Self {
+            operation: OPERATIONS[operation],
+            home: [Home::Fixed, Home::Elected, Home::Witness][home],
+            mode: ["decisions", "strong", "local"][mode],
+            policy: ["noeviction", "allkeys-lru", "volatile-lru"][policy],
+            topology: [Topology::Links, Topology::SharedLog, Topology::Shards][topology],
+            has_acl: acl == 1,
+            has_tls: tls == 1,
+            has_tracking: tracking == 1,
+            has_http: http == 1,
+        }
+    }
+}
+
+/// Returns combinations in which each value of a dimension meets each value of every other one.
+pub(super) fn combinations() -> impl Iterator<Item = Combination> {
+    covering_rows().into_iter().map(Combination::of)
+}
+
+/// Takes the row with the most uncovered pairs, until none is left.
+fn covering_rows() -> Vec<Row> {
+    let all = all_rows();
+    let mut uncovered: BTreeSet<Pair> = all.iter().flat_map(pairs).collect();
+    let mut rows = Vec::new();
+    while !uncovered.is_empty() {
+        let gain = |row: &&Row| pairs(row).filter(|pair| uncovered.contains(pair)).count();
+        let best = *all.iter().max_by_key(gain).unwrap();
+        pairs(&best).for_each(|pair| _ = uncovered.remove(&pair));
+        rows.push(best);
+    }
+    rows
+}
+
+fn all_rows() -> Vec<Row> {
+    let row = |mut number: usize| {
+        SIZES.map(|size| {
+            let index = number % size;
+            number /= size;
+            index
+        })
+    };
+    (0..SIZES.iter().product()).map(row).collect()
+}
+
+fn pairs(row: &Row) -> impl Iterator<Item = Pair> {
+    (0..row.len()).flat_map(move |other| (0..other).map(move |one| [(one, row[one]), (other, row[other])]))
+}
