@@ -71,7 +71,7 @@ mod tests {
 
     fn file(version: u16, keys: &[&str]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        put_library(&mut bytes, &[b'x'; 20_000]);
+        put_library(&mut bytes, &b"x".repeat(20_000));
         for key in keys {
             put_database(&mut bytes, 0);
             bytes.push(0);

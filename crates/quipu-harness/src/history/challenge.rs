@@ -159,20 +159,23 @@ impl Challenge {
             }
             Self::ReadCommitted => {
                 let options = transactions(2, "read-committed");
-                // Without probes of replication, the run needs no quiet time.
-                let dirty_reads = Options {
-                    time_limit: 10,
-                    rate: 100.0,
-                    key_count: 1,
-                    latency: 10,
-                    latency_dist: LatencyDistribution::Exponential,
-                    thorough: false,
-                    extra_run: Some(ExtraRun::DirtyReads),
-                    ..options.clone()
-                };
-                vec![available(partitioned(options)), dirty_reads]
+                vec![available(partitioned(options.clone())), with_dirty_reads(options)]
             }
         }
+    }
+}
+
+/// Turns a run of transactions into [`ExtraRun::DirtyReads`]. Without probes of replication, it needs no quiet time.
+fn with_dirty_reads(options: Options) -> Options {
+    Options {
+        time_limit: 10,
+        rate: 100.0,
+        key_count: 1,
+        latency: 10,
+        latency_dist: LatencyDistribution::Exponential,
+        thorough: false,
+        extra_run: Some(ExtraRun::DirtyReads),
+        ..options
     }
 }
 

@@ -265,7 +265,9 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
         [&[][..], &["QUIPU.HOME ids: AUTO", "QUIPU.CONSISTENCY ids: DECISIONS", "QUIPU.HOME * tokyo"]]
     {
         let mut cluster = Cluster::of_three();
-        lines.iter().for_each(|line| _ = cluster.decide(0, line));
+        for line in lines {
+            cluster.decide(0, line);
+        }
         let state = |host: &mut Host| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
         let before = state(&mut cluster.hosts[0]);
         cluster.isolated.push(2);

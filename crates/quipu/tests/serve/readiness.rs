@@ -12,8 +12,8 @@ fn probe(port: u16, path: &str) -> String {
     client.rest()
 }
 
-fn until_probe(port: u16, path: &str, part: &str) {
-    wait_for(part, || probe(port, path).contains(part).then_some(()));
+fn until_probe(port: u16, path: &str, expected: &str) {
+    wait_for(expected, || probe(port, path).contains(expected).then_some(()));
 }
 
 /// Starts paris, and tokyo with its port for metrics. All traffic between them passes the proxy.

@@ -73,7 +73,7 @@ impl Cluster {
         let options = format!("--consistency {mode} --maxmemory-policy {policy} {options}");
         let mut site = self.new_server(name, &options);
         if has_http {
-            site.options += &format!(" --http {}", site.http_port());
+            site.options = format!("{} --http {}", site.options, site.http_port());
         }
         site.process = Some(self.launch(&site));
         self.call(site.port, "DBSIZE");
