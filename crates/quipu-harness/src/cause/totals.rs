@@ -1,8 +1,9 @@
 //! Counters whose nodes exchange one total, and merge it by a maximum or by overwriting their own.
 //!
 //! The run is replayed with that merge, for each integer field of the messages. If the replay ends with the value read,
-//! the first merge that drops an add is the cause.
+//! the first merge that drops an add is the cause. If both merges do, the totals in the messages decide between them.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_sim::{Endpoint, TraceKind};
@@ -41,20 +42,29 @@ struct Loss {
     adds: [Option<u64>; 2],
 }
 
+/// The result of a replay.
+#[derive(Clone, Debug)]
+struct Replay {
+    /// The total of the reader when it answers.
+    total: i128,
+    first_loss: Loss,
+    /// The number of messages whose total differs from the replayed one of their sender.
+    mismatches: usize,
+}
+
 /// Explains a wrong read by a merge of totals.
 pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
     let between_nodes = timeline.passages.iter().filter(|(_, passage)| passage.is_between_nodes());
     let sample = between_nodes.rev().take(SAMPLE).filter_map(|(id, _)| timeline.run.bodies.integers(*id));
     let fields: BTreeSet<String> = sample.flat_map(|(_, numbers)| numbers).map(|(name, _)| name).collect();
-    let (name, loss) = fields.iter().take(FIELDS_MAX).find_map(|field| {
-        let fits = |merge| {
-            let (total, loss) = replay(timeline, read, field, merge)?;
-            loss.filter(|_| total == value)
-        };
-        match (fits(Merge::Maximum), fits(Merge::Overwrite)) {
-            (Some(loss), Some(_)) => Some(("Maximum of totals, or total overwritten", loss)),
-            (Some(loss), None) => Some(("Maximum of totals", loss)),
-            (None, loss) => Some(("Total overwritten", loss?)),
+    let (name, Replay { first_loss: loss, .. }) = fields.iter().take(FIELDS_MAX).find_map(|field| {
+        let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite]
+            .map(|merge| replay(timeline, read, field, merge).filter(|replay| replay.total == value));
+        let mismatches = |replay: &Option<Replay>| replay.as_ref().map_or(usize::MAX, |it| it.mismatches);
+        match mismatches(&maximum).cmp(&mismatches(&overwrite)) {
+            Ordering::Less => Some(("Maximum of totals", maximum?)),
+            Ordering::Equal => Some(("Maximum of totals, or total overwritten", maximum?)),
+            Ordering::Greater => Some(("Total overwritten", overwrite?)),
         }
     })?;
     let asked = timeline.operations[read];
@@ -68,15 +78,15 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
     })
 }
 
-/// The total of the reader when it answers, and the first merge that dropped adds.
-fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Option<(i128, Option<Loss>)> {
+/// Replays a run up to a read. `None` if no merge drops an add.
+fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Option<Replay> {
     let run = timeline.run;
     let (_, replied) = timeline.operations[read].reply?;
     let adds = run.history.iter().zip(&timeline.operations).filter(|(op, _)| !op.is_refused());
     let adds: BTreeMap<usize, i64> = adds.filter_map(|(op, asked)| asked.received.zip(op.delta())).collect();
     let mut nodes: BTreeMap<u16, Replica> = BTreeMap::new();
     let mut sent: BTreeMap<u64, Replica> = BTreeMap::new();
-    let mut first_loss = None;
+    let (mut first_loss, mut mismatches) = (None, 0);
     for (at, event) in run.trace[..replied].iter().enumerate() {
         match (&event.kind, event.from, event.to) {
             (TraceKind::Crashed, Endpoint::Node(node), _) => _ = nodes.remove(&node),
@@ -86,7 +96,9 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
             (TraceKind::Sent, Endpoint::Node(node), Endpoint::Node(_)) => {
                 let (_, numbers) = run.bodies.integers(event.id)?;
                 if let Some((_, total)) = numbers.into_iter().find(|(name, _)| name == field) {
-                    sent.insert(event.id, Replica { total, ..nodes.entry(node).or_default().clone() });
+                    let sender = nodes.entry(node).or_default();
+                    mismatches += usize::from(sender.total != total);
+                    sent.insert(event.id, Replica { total, ..sender.clone() });
                 }
             }
             (TraceKind::Received | TraceKind::Duplicated, Endpoint::Node(from), Endpoint::Node(to)) => {
@@ -109,7 +121,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
             _ => {}
         }
     }
-    Some((nodes.get(&run.history[read].node)?.total, first_loss))
+    Some(Replay { total: nodes.get(&run.history[read].node)?.total, first_loss: first_loss?, mismatches })
 }
 
 impl Replica {
