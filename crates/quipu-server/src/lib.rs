@@ -36,6 +36,7 @@
 //!     tls: quipu_server::Tls::default(),
 //!     acl_file: None,
 //!     users: String::new(),
+//!     renamed_commands: Vec::new(),
 //!     http: quipu_server::Http::default(),
 //!     level: quipu_server::Level::Notice,
 //!     file: None,

@@ -54,7 +54,7 @@ fn a_wrong_call_is_answered_with_the_right_one() {
         ("QUIPU.INCRBY likes 1 xyz", step),
         ("QUIPU.INCRBY likes 1 NR xyz", step),
         ("QUIPU.FROM log 30 BEFORE 40", "-ERR QUIPU.FROM is called with source [position [AFTER previous]]"),
-        ("QUIPU.HOME ids:", "-ERR QUIPU.HOME is called with [prefix site|NONE|REMOVE [FORCE] or prefix AUTO [site]]"),
+        ("QUIPU.HOME ids:", "-ERR QUIPU.HOME is called with [prefix site|NONE|REMOVE [FORCE|FIXED] or prefix AUTO [site]]"),
         ("QUIPU.READ-AFTER 00", "-ERR QUIPU.READ-AFTER is called with token milliseconds"),
         ("QUIPU.WINDOW ADD views", window),
         ("QUIPU.WINDOW COUNT", window),
