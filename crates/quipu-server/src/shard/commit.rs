@@ -50,6 +50,7 @@ impl Shard {
         self.release_replies(&global.config);
         self.backlog.update(&self.site.store, &self.wal, global.config.max_memory);
         self.free_lazily();
+        self.share_excluded_memory(global);
     }
 
     /// Moves a large transaction's or script's complete frames to disk. It cannot yield, so this blocks.
@@ -175,6 +176,7 @@ impl Shard {
         }
         effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
+        self.share_excluded_memory(global);
         has_grown
     }
 

@@ -6,6 +6,7 @@
 //!
 //! The draft of an elected home never causes an eviction or a refusal: its copies are freed before either.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +49,25 @@ pub(super) struct DraftReleases {
     pending_until: u64,
 }
 
+/// The memory that one range excludes from the limit. It is part of a sum for all ranges, until it is dropped.
+struct ExcludedShare {
+    bytes: u64,
+    sum: Rc<Cell<u64>>,
+}
+
+impl ExcludedShare {
+    fn new(bytes: u64, sum: &Rc<Cell<u64>>) -> Self {
+        sum.set(sum.get() + bytes);
+        Self { bytes, sum: Rc::clone(sum) }
+    }
+}
+
+impl Drop for ExcludedShare {
+    fn drop(&mut self) {
+        self.sum.set(self.sum.get() - self.bytes);
+    }
+}
+
 /// The state of the eviction in one shard.
 #[derive(Default)]
 pub(super) struct Eviction {
@@ -61,6 +81,8 @@ pub(super) struct Eviction {
     freeing: Arc<()>,
     /// The steady time until which the draft is not released again.
     measured_until: u64,
+    /// The excluded memory that the server's other ranges know of.
+    share: Option<ExcludedShare>,
 }
 
 /// The result of removing keys.
@@ -77,9 +99,22 @@ impl Shard {
     /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare
     /// capacity for keys, or changes bound for the WAL, other sites or a commit. Removing keys would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
+        let of_others = global.excluded.get() - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
+        allocated(global.config.allocated).saturating_sub(self.excluded_memory(global) + of_others)
+    }
+
+    fn excluded_memory(&self, global: &Global) -> u64 {
         let own = self.site.store.keys.spare_memory() + self.site.uncommitted_bytes();
-        let excluded = own as u64 + self.link_memory(global) + self.wal_memory();
-        allocated(global.config.allocated).saturating_sub(excluded)
+        own as u64 + self.link_memory(global) + self.wal_memory()
+    }
+
+    /// Tells the other ranges this one's excluded memory. They share one limit, and must not evict keys for it.
+    pub(super) fn share_excluded_memory(&mut self, global: &Global) {
+        if global.config.ranges.is_some() {
+            // Each range counts the values in transit, which belong to the process.
+            let bytes = self.excluded_memory(global).saturating_sub(SharedBytes::memory_in_transit() as u64);
+            self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded));
+        }
     }
 
     /// Returns the memory of the messages to and from other sites, in bytes.

@@ -1,5 +1,8 @@
 //! The state that all shards of a server have in common.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use super::eviction::DraftReleases;
 use super::script::PausedScript;
 use crate::config::Config;
@@ -28,6 +31,8 @@ pub(crate) struct Global {
     pub(crate) latency: Latency,
     pub(crate) keepalives: Keepalives,
     pub(super) releases: DraftReleases,
+    /// The memory that all ranges exclude from `maxmemory`, in bytes.
+    pub(super) excluded: Rc<Cell<u64>>,
     /// True once the log needs no advice about a fixed home. One message covers all ranges.
     pub(crate) has_advised: bool,
 }
@@ -47,6 +52,7 @@ impl Global {
             latency: Latency::default(),
             keepalives: Keepalives::default(),
             releases: DraftReleases::default(),
+            excluded: Rc::default(),
             has_advised: false,
         }
     }

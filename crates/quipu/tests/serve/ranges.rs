@@ -473,3 +473,22 @@ fn a_forwarded_script_publishes_once_at_every_server() {
         assert!(subscribers.iter_mut().all(|subscriber| subscriber.reply().contains(payload)));
     }
 }
+
+#[test]
+fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
+    let site = Site::start("paris", "--ranges 2");
+    let mut client = site.client();
+    let before = site.info("used_memory");
+    // The tag is of the second range, and the first one reports the memory.
+    let commands = |verb: &str, value: &str| {
+        (0..50_000).map(|key| format!("{verb} {{foo}}{key} {value}")).collect::<Vec<_>>()
+    };
+    for commands in [commands("SET", "v"), commands("DEL", "")] {
+        for batch in commands.chunks(1000) {
+            client.pipeline(batch);
+        }
+    }
+    wait_for("the memory of an empty server", || {
+        (site.info("used_memory") < before + 2_000_000).then_some(())
+    });
+}
