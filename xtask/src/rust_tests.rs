@@ -15,7 +15,8 @@ const WRAPPER: (&str, &str) =
     ("RUSTC_WORKSPACE_WRAPPER", concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"));
 
 /// Smaller samples for the longest random tests. `cargo test` runs their defaults, and `--all` far more.
-const SAMPLES: [(&str, &str); 2] = [("QUIPU_LAWS_EXECUTIONS", "10"), ("QUIPU_SEEDS", "25")];
+const SAMPLES: [(&str, &str); 3] =
+    [("QUIPU_LAWS_EXECUTIONS", "10"), ("QUIPU_SEEDS", "25"), ("QUIPU_COMBINATIONS", "1")];
 
 /// Compiles all tests, and with them the programs that the later steps run.
 pub(crate) fn build(root: &Path) -> Result<(), String> {
@@ -67,10 +68,10 @@ pub(crate) fn runner(root: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Returns a command that runs the ignored command-line tests, however long they take. Further arguments are filters.
-pub(crate) fn runner_without_timeout(root: &Path) -> Result<Command, String> {
+/// Returns a command that runs the ignored tests of one test program, however long they take. Further arguments are filters.
+pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Command, String> {
     let mut command = cargo_test(root);
-    command.args(["--test", "cli", "--", "--ignored", "--nocapture"]).env("PATH", path_with_tools(root)?);
+    command.args(["--test", program, "--", "--ignored", "--nocapture"]).env("PATH", path_with_tools(root)?);
     Ok(command)
 }
 

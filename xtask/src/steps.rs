@@ -133,6 +133,8 @@ const LONG: &[Step] = &[
     step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::table(root, &[]))),
     step("failover", "Run `quipu test` against an elected home under faults",
         &[], |root| print(failover::table(failover::Options::parse(root, &[])?))),
+    step("pairs", "Run every pair of the server's features through each operation",
+        &[NATS, Tool::Debian("openssl", "openssl")], pairs),
     step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check),
     step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws),
     step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds),
@@ -233,7 +235,11 @@ fn laws(root: &Path) -> Result<(), String> {
 }
 
 fn projects(root: &Path) -> Result<(), String> {
-    run(rust_tests::runner_without_timeout(root)?.arg("projects::exercises::"))
+    run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::exercises::"))
+}
+
+fn pairs(root: &Path) -> Result<(), String> {
+    run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
 }
 
 /// Runs the searches for failures of the built-in nodes, and of sites, for longer.

@@ -1,4 +1,6 @@
 //! Every pair of features, under every operation: one set of invariants holds before and after it.
+//!
+//! `QUIPU_COMBINATIONS` limits the number of clusters for each operation.
 
 mod cluster;
 mod table;
@@ -52,7 +54,8 @@ fn shards_without_a_shared_log_are_refused() {
 
 #[expect(clippy::print_stdout, reason = "the last line names the combination that has failed")]
 fn check_all(operation: Operation) {
-    for features in table::combinations().filter(|features| features.operation == operation) {
+    let limit = std::env::var("QUIPU_COMBINATIONS").map_or(usize::MAX, |limit| limit.parse().unwrap());
+    for features in table::combinations().filter(|features| features.operation == operation).take(limit) {
         println!("{features:?}");
         let mut trial = Trial::start(features);
         trial.check_invariants();
