@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use quipu_site::Now;
+use quipu_site::{Now, SteadyTime, WallTime};
 
 /// The host's wall clock, in milliseconds since 1970. It can be wrong: the site's time is that of its store.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]
@@ -14,7 +14,7 @@ pub(crate) fn wall() -> u64 {
 
 /// Returns both clocks for the site's machine.
 pub(crate) fn now() -> Now {
-    Now { wall: wall(), steady: steady() }
+    Now { wall: WallTime(wall()), steady: SteadyTime(steady()) }
 }
 
 /// A clock that measures how long something takes.

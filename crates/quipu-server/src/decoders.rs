@@ -7,7 +7,7 @@ use std::iter::successors;
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
-use quipu_site::{CausalBuffer, Hello, Message};
+use quipu_site::{CausalBuffer, Hello, Message, SteadyTime};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store};
 use serde_bytes::Bytes;
 
@@ -307,7 +307,13 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         snapshot.extend(Message::SnapshotChunk(Bytes::new(&chunk)).encode());
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());
-    let heartbeat = Message::Heartbeat { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
+    let heartbeat = Message::Heartbeat {
+        incarnation: id("oslo"),
+        version,
+        time: 1,
+        sent: SteadyTime(1),
+        arrived: SteadyTime::ZERO,
+    };
     let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
     vec![snapshot, heartbeat.encode().into_iter().chain(frames).collect()]
 }

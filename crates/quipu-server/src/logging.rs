@@ -1,5 +1,7 @@
 //! Logging: messages for the operator.
 
+mod events;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,6 +10,8 @@ use std::str::FromStr;
 
 use quipu_site::IN_SYNC;
 use quipu_store::{SiteNames, Store};
+
+use events::EventCollector;
 
 /// The weight of a message. The names are those of Redis's `loglevel`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +64,8 @@ pub(crate) struct Logger {
     latest: BTreeMap<String, String>,
     /// True after a message that the WAL cannot be written.
     has_problem: bool,
+    /// The collector of the site's events, once the level has been `debug`. Until then they cost nothing.
+    events: Option<EventCollector>,
 }
 
 impl Logger {
@@ -72,6 +78,7 @@ impl Logger {
             prefix: String::new(),
             latest: BTreeMap::new(),
             has_problem: false,
+            events: None,
         }
     }
 
@@ -98,6 +105,20 @@ impl Logger {
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level() {
             (self.sink)(level, format!("{}{}", self.prefix, self.long_names.borrow().spell_out(text)));
+        }
+    }
+
+    /// Lets the site work, and logs its `tracing` events at the level `debug`.
+    #[inline]
+    pub(crate) fn log_events(&mut self, work: impl FnOnce()) {
+        if self.level() == Level::Debug {
+            self.events.get_or_insert_with(EventCollector::new);
+        }
+
+        // The collector stays after the level has risen: `tracing` disables an event for good if it first meets none.
+        let Some(events) = &self.events else { return work() };
+        for line in events.collect(work) {
+            self.log(Level::Debug, line);
         }
     }
 

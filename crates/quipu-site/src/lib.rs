@@ -83,11 +83,11 @@ pub use home::routing::{Place, SEVERAL};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC, Input,
-    Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, StoredMessage, Task, TopicKind,
-    begins_batch,
+    Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, SteadyTime, StoredMessage, Task,
+    TopicKind, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{Opened, Site};
-pub use wal::{Entry, MemoryWal, Wal};
+pub use wal::{Entry, MemoryWal, Wal, WalOffset};

@@ -7,7 +7,9 @@ use quipu_crdt::{ReplicaId, VersionVector, wire};
 use quipu_store::{Database, Frame, Replies, Reply, Store, execute};
 use serde_bytes::{ByteBuf, Bytes};
 
+use crate::protocol::{SteadyTime, WallTime};
 use crate::replica::Cx;
+use crate::wal::WalOffset;
 use crate::{Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal};
 
 thread_local! {
@@ -25,30 +27,30 @@ pub(crate) struct TestWal {
     pub(crate) memory: MemoryWal,
     pub(crate) reads: usize,
     /// The end of the written part, unless everything is written at once.
-    pub(crate) written: Option<u64>,
+    pub(crate) written: Option<WalOffset>,
     /// The position of a frame that cannot be read.
     pub(crate) damaged: Option<u64>,
 }
 
 impl Wal for TestWal {
-    fn begin(&self) -> u64 {
+    fn begin(&self) -> WalOffset {
         self.memory.begin()
     }
 
-    fn end(&self) -> u64 {
+    fn end(&self) -> WalOffset {
         self.memory.end()
     }
 
-    fn written(&self) -> u64 {
+    fn written(&self) -> WalOffset {
         self.written.unwrap_or(self.end())
     }
 
-    fn read(&mut self, position: u64) -> Option<Entry<'_>> {
+    fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         self.reads += 1;
-        self.memory.read(position).filter(|_| self.damaged != Some(position))
+        self.memory.read(position).filter(|_| self.damaged != Some(position.0))
     }
 
-    fn append(&mut self, frame: Frame, now: u64) {
+    fn append(&mut self, frame: Frame, now: SteadyTime) {
         self.memory.append(frame, now);
     }
 }
@@ -77,7 +79,7 @@ impl Host {
 
     /// Sets all clocks.
     pub(crate) fn at(&mut self, millis: u64) -> &mut Self {
-        self.now = Now { wall: millis, steady: millis };
+        self.now = Now { wall: WallTime(millis), steady: SteadyTime(millis) };
         self.store.set_time(millis);
         self
     }
@@ -132,7 +134,7 @@ impl Host {
         while self.is_snapshotting() {
             out.extend(self.step(Input::SnapshotRoom));
             if let Some(Effect::Snapshot(SnapshotStep::End(position))) = out.last() {
-                self.step(Input::SnapshotSaved(*position, Some(1)));
+                self.step(Input::SnapshotSaved(WalOffset(*position), Some(1)));
             }
         }
         out
@@ -165,7 +167,8 @@ impl Host {
     pub(crate) fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector, time: u64) {
         let version = wire::encode(version);
         let version = Bytes::new(&version);
-        let heartbeat = Message::Heartbeat { incarnation, version, time, sent: self.now.steady, arrived: 0 };
+        let heartbeat =
+            Message::Heartbeat { incarnation, version, time, sent: self.now.steady, arrived: SteadyTime(0) };
         self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
     }
 

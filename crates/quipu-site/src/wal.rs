@@ -1,35 +1,75 @@
 //! The write-ahead log (WAL) of a site, as the state machine sees it.
 
-use quipu_store::Frame;
+use std::fmt;
+use std::ops::Add;
 
-/// The frames that a site knows, in the order of learning them. A position is an index or a file offset.
+use quipu_store::Frame;
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::SteadyTime;
+
+/// A position in a site's WAL: a number of bytes on disk, or of frames in memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct WalOffset(pub u64);
+
+impl WalOffset {
+    /// The position of the first frame that a site has ever had.
+    pub const ZERO: Self = Self(0);
+
+    /// A position that no WAL reaches.
+    pub const MAX: Self = Self(u64::MAX);
+
+    /// Returns the distance from an earlier position, or 0 if that is later.
+    #[inline]
+    pub const fn since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+impl Add<u64> for WalOffset {
+    type Output = Self;
+
+    #[inline]
+    fn add(self, distance: u64) -> Self {
+        Self(self.0 + distance)
+    }
+}
+
+impl fmt::Display for WalOffset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The frames that a site knows, in the order of learning them.
 pub trait Wal {
     /// The position of the first frame that is kept.
-    fn begin(&self) -> u64;
+    fn begin(&self) -> WalOffset;
 
     /// The position after the last frame.
-    fn end(&self) -> u64;
+    fn end(&self) -> WalOffset;
 
     /// The position before which the WAL survives the end of the process.
-    fn written(&self) -> u64 {
+    fn written(&self) -> WalOffset {
         self.end()
     }
 
     /// The position before which the WAL is as durable as clients expect.
-    fn durable(&self) -> u64 {
+    fn durable(&self) -> WalOffset {
         self.written()
     }
 
     /// The position before which the WAL is on disk.
-    fn synced(&self) -> u64 {
+    fn synced(&self) -> WalOffset {
         self.durable()
     }
 
     /// Returns the entry at a position before the end, or `None` if it cannot be read.
-    fn read(&mut self, position: u64) -> Option<Entry<'_>>;
+    fn read(&mut self, position: WalOffset) -> Option<Entry<'_>>;
 
-    /// Appends a frame at the time `now`, in milliseconds.
-    fn append(&mut self, frame: Frame, now: u64);
+    /// Appends a frame at the time `now`.
+    fn append(&mut self, frame: Frame, now: SteadyTime);
 }
 
 /// A frame in a WAL.
@@ -37,14 +77,14 @@ pub trait Wal {
 pub struct Entry<'a> {
     /// The frame.
     pub frame: &'a Frame,
-    /// The time at which the frame was added, in milliseconds.
-    pub since: u64,
+    /// The time at which the frame was added.
+    pub since: SteadyTime,
     /// The position after the entry.
-    pub next: u64,
+    pub next: WalOffset,
 }
 
 /// Visits the frames from a position on, up to the first unreadable one. Returns the next position.
-pub(crate) fn scan(wal: &mut dyn Wal, from: u64, mut visit: impl FnMut(&Frame)) -> u64 {
+pub(crate) fn scan(wal: &mut dyn Wal, from: WalOffset, mut visit: impl FnMut(&Frame)) -> WalOffset {
     let mut position = from.max(wal.begin());
     while position < wal.end()
         && let Some(entry) = wal.read(position)
@@ -59,27 +99,27 @@ pub(crate) fn scan(wal: &mut dyn Wal, from: u64, mut visit: impl FnMut(&Frame)) 
 #[derive(Clone, Debug, Default)]
 pub struct MemoryWal {
     /// The position of the first frame.
-    pub begin: u64,
+    pub begin: WalOffset,
     /// The frames, each with the time at which it was added.
-    pub frames: Vec<(Frame, u64)>,
+    pub frames: Vec<(Frame, SteadyTime)>,
 }
 
 impl Wal for MemoryWal {
-    fn begin(&self) -> u64 {
+    fn begin(&self) -> WalOffset {
         self.begin
     }
 
-    fn end(&self) -> u64 {
+    fn end(&self) -> WalOffset {
         self.begin + self.frames.len() as u64
     }
 
-    fn read(&mut self, position: u64) -> Option<Entry<'_>> {
-        let at = position.checked_sub(self.begin)?;
+    fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
+        let at = position.0.checked_sub(self.begin.0)?;
         let (frame, since) = self.frames.get(usize::try_from(at).ok()?)?;
         Some(Entry { frame, since: *since, next: position + 1 })
     }
 
-    fn append(&mut self, frame: Frame, now: u64) {
+    fn append(&mut self, frame: Frame, now: SteadyTime) {
         self.frames.push((frame, now));
     }
 }

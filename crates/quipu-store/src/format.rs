@@ -66,3 +66,12 @@ pub(crate) const FIELD_BATCHES: u8 = 6;
 
 /// The first format with states of the library in keys.
 pub(crate) const STATES: u8 = 6;
+
+/// The first format whose reserved key has the long names of sites.
+pub(crate) const LONG_NAMES: u8 = 7;
+
+/// The first format whose reserved key has the prefixes with suspended elections.
+pub(crate) const SUSPENSIONS: u8 = 7;
+
+/// The first format in which requests to the leader carry the digests of their reads.
+pub const PREVIEWS: u8 = 7;

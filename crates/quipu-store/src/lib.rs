@@ -104,7 +104,7 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, refuse_unknown, run};
-pub use format::{ELECTIONS, FORMAT, HOMES, MODES, OLDEST};
+pub use format::{ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
@@ -127,7 +127,7 @@ pub use store::{
     LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SiteNames,
     Stale, StaleKey, Store, Ttl, Watches,
 };
-pub use types::chain::{Chain, ELECTED, Position, Voter};
+pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, Stock};

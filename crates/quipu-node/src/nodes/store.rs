@@ -4,7 +4,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::{CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, Wal};
+use quipu_site::{
+    CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, SteadyTime, Wal,
+    WallTime,
+};
 use quipu_store::{Database, Frame, Replies, Reply as Answer, Store, execute};
 
 use super::settings::Settings as NodeSettings;
@@ -240,7 +243,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
         if let Ok(frame) = Frame::from_bytes(record.0)
             && waiting.replay(&mut store, frame.bytes.clone()).is_ok()
         {
-            wal.append(frame, 0);
+            wal.append(frame, SteadyTime::ZERO);
         }
     }
     let settings = Settings { chunk: MESSAGE, ..Settings::new(me.node.as_str()) };
@@ -249,7 +252,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
 
 impl Node for StoreNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        self.site.store.set_time(clocks(cx).wall);
+        self.site.store.set_time(clocks(cx).wall.0);
         match event {
             Event::Start { recovered } => self.start(cx, recovered),
             Event::Request { from, request } => self.request(cx, from, &request),
@@ -273,7 +276,7 @@ impl Node for StoreNode {
 
 fn clocks(cx: &Cx<'_>) -> Now {
     let millis = u64::try_from(cx.now().since(Time::ZERO).as_millis()).unwrap_or(u64::MAX);
-    Now { wall: millis, steady: millis }
+    Now { wall: WallTime(millis), steady: SteadyTime(millis) }
 }
 
 fn to_hex(bytes: &[u8]) -> String {

@@ -14,7 +14,7 @@ mod script;
 
 use std::rc::Rc;
 
-use quipu_site::{Task, TopicKind};
+use quipu_site::{Task, TopicKind, WalOffset};
 use quipu_store::{CommandSpec, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -180,7 +180,7 @@ impl Session {
     }
 
     /// Returns the position up to which another site needs a shard's WAL to have the client's changes.
-    pub(super) fn written(&self, shard: &Shard) -> u64 {
+    pub(super) fn written(&self, shard: &Shard) -> WalOffset {
         self.dependencies.written(shard)
     }
 

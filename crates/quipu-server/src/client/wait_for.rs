@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
-use quipu_site::{Outcome, Wal};
+use quipu_site::{Outcome, Wal, WalOffset};
 use quipu_store::{ELECTED, Output, play};
 
 use crate::migration::follow::FollowProgress;
@@ -29,9 +29,9 @@ const LATE_ELECTED_ANSWER: u64 = 5000;
 #[derive(Debug)]
 pub(crate) enum WaitFor {
     /// `wanted` other sites have the WAL up to `position`.
-    Sites { wanted: i64, position: u64 },
+    Sites { wanted: i64, position: WalOffset },
     /// The WAL is on disk up to `position`: at this site if `here` is true, and at `sites` other ones.
-    Synced { here: bool, sites: usize, position: u64 },
+    Synced { here: bool, sites: usize, position: WalOffset },
     /// This site has all changes of a version.
     Version(VersionVector),
 
@@ -110,12 +110,12 @@ fn knows(shard: &Shard, version: &VersionVector) -> bool {
 }
 
 /// Returns whether this site has the WAL on disk up to a position, and how many other sites have.
-fn synced(shard: &Shard, position: u64) -> (bool, usize) {
-    (shard.wal.synced() >= position, shard.site.syncs.count_peers(position.max(1)))
+fn synced(shard: &Shard, position: WalOffset) -> (bool, usize) {
+    (shard.wal.synced() >= position, shard.site.syncs.count_peers(position.max(WalOffset(1))))
 }
 
-fn sites_with(shard: &Shard, position: u64) -> i64 {
-    let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(1)).count();
+fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
+    let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(WalOffset(1))).count();
     i64::try_from(there).unwrap_or(i64::MAX)
 }
 

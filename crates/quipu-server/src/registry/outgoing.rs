@@ -13,6 +13,8 @@ use super::buffers::Buffer;
 use super::client::{Client, Push};
 use crate::net::stream::WriteEnd;
 
+use quipu_site::WalOffset;
+
 /// The capacity kept for the next replies, in bytes. Otherwise one large reply would pin its memory.
 const KEPT_CAPACITY: usize = 16 << 10;
 
@@ -41,11 +43,11 @@ pub(crate) struct HeldReplies(Vec<Held>);
 struct Held {
     outgoing: Rc<Outgoing>,
     /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
-    position: Option<u64>,
+    position: Option<WalOffset>,
     /// The client's changes are in the WAL before this position.
-    wrote: u64,
+    wrote: WalOffset,
     /// The client's result may be in the WAL before this position, though its command made no later frame.
-    decided: u64,
+    decided: WalOffset,
 }
 
 impl Outgoing {
@@ -155,19 +157,19 @@ impl HeldReplies {
     }
 
     /// Makes a client's replies wait for the next commit.
-    pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: u64, decided: u64) {
+    pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
         outgoing.hold();
         self.0.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
     }
 
     /// Notes a commit, after which the WAL ends at `end`.
-    pub(crate) fn note_commit(&mut self, end: u64) {
+    pub(crate) fn note_commit(&mut self, end: WalOffset) {
         let new = self.0.iter_mut().rev().take_while(|held| held.position.is_none());
         new.for_each(|held| held.position = Some(end));
     }
 
     /// Sends the replies that need nothing after `durable`. If the WAL `is_stuck`, only writes wait.
-    pub(crate) fn release(&mut self, durable: u64, is_stuck: bool) {
+    pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
         self.0.retain(|held| {
             let Some(position) = held.position else { return true };
             // A command that changed nothing has not made a frame.

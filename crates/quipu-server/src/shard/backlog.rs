@@ -44,7 +44,7 @@ impl Backpressure {
 
     /// Decides whether writes may continue, after a commit or a sync.
     pub(super) fn update(&mut self, store: &Store, wal: &FileWal, max_memory: u64) {
-        let is_unsynced = wal.end().saturating_sub(wal.synced()) > max_unsynced(max_memory);
+        let is_unsynced = wal.end().since(wal.synced()) > max_unsynced(max_memory);
         // A disk that fails makes the server refuse writes instead.
         let waits_for_disk = is_unsynced && !wal.disk().has_problem();
         if waits_for_disk {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Effect, Input, Message, Publication, Site, SnapshotStep, Wal};
+use quipu_site::{Effect, Input, Message, Publication, Site, SnapshotStep, Wal, WalOffset};
 use quipu_store::{Mode, Rope, SiteNames};
 
 use super::Shard;
@@ -67,11 +67,11 @@ impl Shard {
             return;
         }
         for frame in self.site.store.outbox.take_sealed() {
-            self.wal.append(frame, steady());
+            self.wal.append(frame, now().steady);
         }
         self.wal.write(true);
         self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
-        self.wal.free_frames(0);
+        self.wal.free_frames(WalOffset::ZERO);
         self.notify_progress();
     }
 
@@ -85,8 +85,8 @@ impl Shard {
         &mut self,
         config: &Config,
         outgoing: &Rc<Outgoing>,
-        wrote: u64,
-        decided: u64,
+        wrote: WalOffset,
+        decided: WalOffset,
     ) {
         let waits_for_others = matches!(config.fsync, Fsync::Always | Fsync::SharedLog)
             || self.site.store.homes.mode_of(b"") == Mode::Strong;
@@ -105,14 +105,15 @@ impl Shard {
         if self.held.is_empty() {
             return;
         }
-        let DiskProgress { mut done, mut is_stuck, .. } = self.wal.disk().durable();
+        let DiskProgress { done, mut is_stuck, .. } = self.wal.disk().durable();
+        let mut done = WalOffset(done);
         if self.site.has_unsynced_escrow(&self.wal) {
             done = done.min(self.wal.synced());
         }
         if config.fsync == Fsync::SharedLog {
             let known = self.site.known_to_shared_log();
             is_stuck |= known.is_none();
-            done = done.min(known.unwrap_or(0));
+            done = done.min(known.unwrap_or(WalOffset::ZERO));
         }
         self.held.release(done, is_stuck);
     }
@@ -161,7 +162,7 @@ impl Shard {
         let end = self.wal.end();
         let removed = self.site.store.lookups().removed;
         let mut effects = std::mem::take(&mut self.effects);
-        act(&mut self.site, &mut self.wal, &mut effects);
+        self.logger.log_events(|| act(&mut self.site, &mut self.wal, &mut effects));
         self.count_remote_evictions(global, removed);
         let has_grown = self.wal.end() != end;
         if has_grown {
@@ -293,7 +294,7 @@ impl Shard {
         if let Some(ended) = snapshots.ended.filter(|ended| self.last_snapshot != Some(*ended)) {
             let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
             self.last_snapshot = Some(ended);
-            self.step(global, Input::SnapshotSaved(ended, size));
+            self.step(global, Input::SnapshotSaved(WalOffset(ended), size));
         }
         let is_stuck = self.election.is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
         self.site.note_unwritable(is_stuck);
@@ -366,6 +367,6 @@ impl Shard {
     /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        self.wal.free_frames(linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX));
+        self.wal.free_frames(linked.map(|(_, peer)| peer.known()).min().unwrap_or(WalOffset::MAX));
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
-use quipu_site::{ElectionStatus, Presence, Site, Wal};
-use quipu_store::{ELECTED, Voter};
+use quipu_site::{ElectionStatus, Presence, Site, Wal, WalOffset};
+use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
 use crate::clock::steady;
@@ -40,9 +40,9 @@ const CLOCK_LAGS: &str = "the clock of the elected home is behind, so reads see 
 #[derive(Default)]
 pub(crate) struct ElectionWatch {
     /// The latest leader that this site was linked to, with its term.
-    latest: Option<(NodeName, u64)>,
+    latest: Option<(NodeName, Term)>,
     /// The leader with its term, while it is this site or linked to it.
-    linked: Option<(NodeName, u64)>,
+    linked: Option<(NodeName, Term)>,
     /// The steady time since which an elected home has no such leader.
     vacant_since: Option<u64>,
     /// The voters that were logged last. There are none while the home is fixed.
@@ -51,7 +51,7 @@ pub(crate) struct ElectionWatch {
     changes: u64,
     recent: VecDeque<u64>,
     /// The synced position of the WAL, and the steady time since which an fsync is due without advancing it.
-    pending_sync: Option<(u64, u64)>,
+    pending_sync: Option<(WalOffset, u64)>,
     /// The advice about a fixed home, and the steady time since which it applies.
     advice: Option<(&'static str, u64)>,
 }

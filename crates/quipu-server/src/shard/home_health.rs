@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
-use quipu_site::{HomeState, Peer, Site, Wal};
+use quipu_site::{HomeState, Peer, Site, Wal, WalOffset};
 use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, presets};
 
 use super::election;
@@ -49,7 +49,7 @@ enum BehindMark {
     /// The mark is there because the WAL cannot be written.
     Set,
     /// The mark is removed once the WAL is synced up to this position.
-    Until(u64),
+    Until(WalOffset),
     Removed,
 }
 

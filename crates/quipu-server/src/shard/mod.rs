@@ -264,7 +264,7 @@ impl Shard {
         if self.site.is_witness() {
             return 0;
         }
-        self.wal.end().saturating_sub(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
+        self.wal.end().since(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
     }
 
     /// Returns the host and port of a site that accepts writes, for the clients of a read replica.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_site::{Input, Publication, Site, TopicKind, Wal};
+use quipu_site::{Input, Publication, Site, TopicKind, Wal, WalOffset};
 use serde_bytes::Bytes;
 
 use super::Shard;
@@ -16,7 +16,7 @@ use crate::pubsub::feed::Feed;
 /// The latest [stamp](Shard::stamp) of a shard.
 pub(super) struct Stamp {
     /// The store's incarnation and the end of the WAL. The stamp is valid until one of them changes.
-    state: (ReplicaId, u64),
+    state: (ReplicaId, WalOffset),
     signal: Rc<[u8]>,
 }
 

@@ -218,15 +218,15 @@ fn persistence(server: &Server, info: &mut Info) {
     let problem = wal.disk().problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
     info.add_flag("loading", server.shards.first().awaits_snapshot());
-    info.add("log_bytes", wal.end() - wal.begin());
-    info.add("log_bytes_not_written", wal.disk().sent() - wal.written());
+    info.add("log_bytes", wal.end().since(wal.begin()));
+    info.add("log_bytes_not_written", wal.disk().sent() - wal.written().0);
     info.add("log_fsyncs", server.shards.sum(|shard| shard.wal.disk().syncs()));
     info.add("disk_errors", wal.disk().errors());
     info.add_flag("aof_enabled", true);
     info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
-    info.add("aof_current_size", wal.end() - wal.begin());
+    info.add("aof_current_size", wal.end().since(wal.begin()));
     info.add("aof_base_size", snapshots.size);
-    info.add("aof_buffer_length", wal.disk().sent() - wal.written());
+    info.add("aof_buffer_length", wal.disk().sent() - wal.written().0);
     info.add("rdb_saves", saves.count());
     info.add("rdb_last_save_time", saves.last());
     // Everything that was acknowledged is in the WAL.
@@ -338,14 +338,14 @@ fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
         format!(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
             link_status(peer.is_linked()),
-            wal.end().saturating_sub(peer.known()),
+            wal.end().since(peer.known()),
             site.store.now().saturating_sub(peer.heard()),
             peer.reads(),
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )
     });
     let absent =
-        format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end() - wal.begin());
+        format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end().since(wal.begin()));
     let absent = site.absent_since_start().map(|name| format!("name={name},{absent}"));
     known.chain(absent).enumerate().for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
     for (index, (name, is_linked)) in site.witnesses().into_iter().enumerate() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
-use quipu_site::{Peer, Wal};
+use quipu_site::{Peer, Wal, WalOffset};
 use quipu_store::{Policy, RaceKind};
 
 use super::election::{ShardElection, awaits_voters, elections};
@@ -89,7 +89,7 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
     let clients = global.clients.counts();
     let (dropped, disconnected) = global.broker.channels().losses();
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
-    let wal_size = shards.sum(|shard| shard.wal.end() - shard.wal.begin());
+    let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
     let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
     let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
     let is_writable = shards.iter().all(|shard| shard.wal.disk().problem().is_none());
@@ -211,7 +211,7 @@ fn election(server: &Server, page: &mut Page) {
     add("quipu_election_is_leader", "1 if the site is the leader", &|it| {
         (it.status.leader == Some(it.shard.site.name())).into()
     });
-    add("quipu_election_term", "The latest term", &|it| it.status.term as f64);
+    add("quipu_election_term", "The latest term", &|it| it.status.term.0 as f64);
     add("quipu_election_leader_changes_total", "New leaders", &|it| {
         it.shard.election.leader_changes().0 as f64
     });
@@ -264,7 +264,7 @@ fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
             let (is_up, lag) = all.entry(name).or_insert((true, 0));
             *is_up &= peer.is_some_and(Peer::is_linked);
             // A member that was not linked since the start may lack the whole WAL.
-            *lag = wal.end().saturating_sub(peer.map_or(0, Peer::known).max(wal.begin())).max(*lag);
+            *lag = wal.end().since(peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin())).max(*lag);
         }
     }
     all

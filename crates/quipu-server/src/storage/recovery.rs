@@ -6,10 +6,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::Opened;
 use quipu_site::data_dir::{
     self, Files, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
 };
+use quipu_site::{Opened, WalOffset};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::config::{Config, PreviousSite};
@@ -95,7 +95,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
-    let wal = FileWal::new(files, end, disk);
+    let wal = FileWal::new(files, WalOffset(end), disk);
     Ok(Recovered { content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes })
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
-use quipu_site::{Entry, Wal};
+use quipu_site::{Entry, SteadyTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope, keys_of};
 
 use crate::storage::disk::Disk;
@@ -22,16 +22,16 @@ pub(crate) struct FileWal {
     disk: Disk,
     /// The positions at which the known segments begin, ascending.
     segments: Vec<u64>,
-    end: u64,
+    end: WalOffset,
     /// Records that were appended since the latest [`FileWal::write`].
     unwritten: Rope,
     /// The position up to which clients have waited for the WAL.
-    awaited: u64,
+    awaited: WalOffset,
     recent: VecDeque<CachedFrame>,
     /// The memory of the recent frames, without their shared values.
     recent_bytes: usize,
     /// The end of each recent frame that has shared values, and their length.
-    shared: VecDeque<(u64, usize)>,
+    shared: VecDeque<(WalOffset, usize)>,
     /// The latest frame that was read from a file, and that file.
     read: Option<CachedFrame>,
     open: Option<(u64, OpenFile)>,
@@ -39,15 +39,15 @@ pub(crate) struct FileWal {
 
 /// A frame in memory.
 struct CachedFrame {
-    position: u64,
-    next: u64,
-    since: u64,
+    position: WalOffset,
+    next: WalOffset,
+    since: SteadyTime,
     frame: Frame,
 }
 
 impl FileWal {
     /// Continues the WAL of a directory, which ends at `end`.
-    pub(crate) fn new(directory: Directory, end: u64, disk: Disk) -> Self {
+    pub(crate) fn new(directory: Directory, end: WalOffset, disk: Disk) -> Self {
         Self {
             directory,
             segments: disk.segments(),
@@ -78,11 +78,11 @@ impl FileWal {
     }
 
     /// Frees frames in memory that are on disk: those before `needed`, and the oldest if there are too many.
-    pub(crate) fn free_frames(&mut self, needed: u64) {
-        let synced = self.disk.synced();
+    pub(crate) fn free_frames(&mut self, needed: WalOffset) {
+        let synced = self.synced();
         while let Some(&CachedFrame { next, ref frame, .. }) = self.recent.front()
             && next <= synced
-            && (next <= needed || self.recent_bytes + self.shared_after(0) > MAX_CACHED)
+            && (next <= needed || self.recent_bytes + self.shared_after(WalOffset::ZERO) > MAX_CACHED)
         {
             self.recent_bytes -= frame.bytes.memory();
             self.shared.pop_front_if(|(end, _)| *end == next);
@@ -96,8 +96,8 @@ impl FileWal {
 
     /// Returns the memory that frames take, without shared values. The disk's thread has a copy of unsynced ones.
     pub(crate) fn memory(&self) -> usize {
-        let synced = self.disk.synced();
-        let unsynced = self.end.saturating_sub(synced + self.shared_after(synced) as u64);
+        let synced = self.synced();
+        let unsynced = self.end.since(synced + self.shared_after(synced) as u64);
         let unsynced = usize::try_from(unsynced.max(self.disk.memory())).unwrap_or(0);
         let frames = self.recent_bytes + self.read.as_ref().map_or(0, |read| read.frame.bytes.memory());
         self.unwritten.memory() + self.recent.capacity() * size_of::<CachedFrame>() + frames + unsynced
@@ -105,22 +105,22 @@ impl FileWal {
 
     /// Returns the keys that frames change which the operating system does not have.
     pub(crate) fn unwritten_keys(&self) -> BTreeSet<Vec<u8>> {
-        let written = self.disk.written();
+        let written = self.written();
         let frames = self.recent.iter().filter(|cached| cached.next > written);
         frames.flat_map(|cached| keys_of(&cached.frame.bytes).0).collect()
     }
 
-    pub(crate) fn drop_before(&mut self, until: u64) {
+    pub(crate) fn drop_before(&mut self, until: WalOffset) {
         self.refresh_segments();
-        let count = self.segments.iter().skip(1).take_while(|next| **next <= until).count();
+        let count = self.segments.iter().skip(1).take_while(|next| **next <= until.0).count();
         if count > 0 {
             self.segments.drain(..count);
-            self.disk.drop_before(until);
+            self.disk.drop_before(until.0);
         }
     }
 
     /// Returns the length of the shared values in the recent frames after a position.
-    fn shared_after(&self, position: u64) -> usize {
+    fn shared_after(&self, position: WalOffset) -> usize {
         self.shared.iter().filter(|(end, _)| *end > position).map(|(_, length)| length).sum()
     }
 
@@ -128,10 +128,10 @@ impl FileWal {
     fn refresh_segments(&mut self) {
         let begin = self.begin();
         self.segments = self.disk.segments();
-        self.segments.retain(|base| *base >= begin);
+        self.segments.retain(|base| *base >= begin.0);
     }
 
-    fn read_file(&mut self, position: u64) -> io::Result<CachedFrame> {
+    fn read_file(&mut self, position: WalOffset) -> io::Result<CachedFrame> {
         self.read_from_known(position).or_else(|_| {
             // The position may be in a file that is newer than the known segments.
             self.refresh_segments();
@@ -140,41 +140,41 @@ impl FileWal {
         })
     }
 
-    fn read_from_known(&mut self, position: u64) -> io::Result<CachedFrame> {
-        let base = self.segments.iter().rev().find(|base| **base <= position).copied().unwrap_or(0);
+    fn read_from_known(&mut self, position: WalOffset) -> io::Result<CachedFrame> {
+        let base = self.segments.iter().rev().find(|base| **base <= position.0).copied().unwrap_or(0);
         let (_, file) = match &mut self.open {
             Some(open) if open.0 == base => open,
             other => other.insert((base, self.directory.open(&file_name("log", base))?)),
         };
-        let bytes = read_record(file, position - base)?;
+        let bytes = read_record(file, position.0 - base)?;
         let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
         let frame = Frame::from_bytes(record).map_err(io::Error::other)?;
-        Ok(CachedFrame { position, next: position + bytes.len() as u64, since: 0, frame })
+        Ok(CachedFrame { position, next: position + bytes.len() as u64, since: SteadyTime::ZERO, frame })
     }
 }
 
 impl Wal for FileWal {
-    fn begin(&self) -> u64 {
-        self.segments.first().copied().unwrap_or(0)
+    fn begin(&self) -> WalOffset {
+        WalOffset(self.segments.first().copied().unwrap_or(0))
     }
 
-    fn end(&self) -> u64 {
+    fn end(&self) -> WalOffset {
         self.end
     }
 
-    fn written(&self) -> u64 {
-        self.disk.written()
+    fn written(&self) -> WalOffset {
+        WalOffset(self.disk.written())
     }
 
-    fn durable(&self) -> u64 {
-        self.disk.durable().done
+    fn durable(&self) -> WalOffset {
+        WalOffset(self.disk.durable().done)
     }
 
-    fn synced(&self) -> u64 {
-        self.disk.synced()
+    fn synced(&self) -> WalOffset {
+        WalOffset(self.disk.synced())
     }
 
-    fn read(&mut self, position: u64) -> Option<Entry<'_>> {
+    fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         let at = self.recent.binary_search_by_key(&position, |cached| cached.position);
         if at.is_err() && self.read.as_ref().is_none_or(|cached| cached.position != position) {
             self.read = Some(self.read_file(position).ok()?);
@@ -184,7 +184,7 @@ impl Wal for FileWal {
     }
 
     /// Appends a frame, which is written with the next call of [`FileWal::write`].
-    fn append(&mut self, frame: Frame, now: u64) {
+    fn append(&mut self, frame: Frame, now: SteadyTime) {
         append_record(&mut self.unwritten, &frame.bytes);
         let next = self.end + (HEAD + frame.bytes.len()) as u64;
         self.recent_bytes += frame.bytes.memory();
@@ -194,7 +194,7 @@ impl Wal for FileWal {
         self.recent.push_back(CachedFrame { position: self.end, next, since: now, frame });
         self.end = next;
         if self.recent_bytes > MAX_CACHED || !self.shared.is_empty() {
-            self.free_frames(0);
+            self.free_frames(WalOffset::ZERO);
         }
     }
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, Trust};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, SteadyTime, Trust, WallTime};
 use rule::{MAX_SKEW, Span, Vote, Voter, offset};
 
 /// The first format whose releases send [`Reading`]s.
@@ -60,9 +60,9 @@ pub(crate) struct Clock {
 #[derive(Debug, Default)]
 struct Exchange {
     /// The steady clocks of the other site and of this one at the latest reading that has arrived.
-    heard: Option<(u64, u64)>,
+    heard: Option<(SteadyTime, SteadyTime)>,
     /// The steady clock at which the next reading is sent.
-    due: u64,
+    due: SteadyTime,
 }
 
 /// A pending call of [`Clock::decide`], with the offset of the site's time before the new evidence.
@@ -71,15 +71,15 @@ pub(crate) struct Due(i128);
 
 impl Clock {
     /// Begins to check the host's clock. `members` counts the others, and `written` is the last write's time.
-    pub(crate) fn start(&mut self, now: Now, members: usize, written: u64, is_new: bool) {
+    pub(crate) fn start(&mut self, now: Now, members: usize, written: WallTime, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
-            _ if is_new || written > now.wall.saturating_add(MAX_CLOCK_SKEW) => Trust::Doubtful,
+            _ if is_new || written > now.wall + MAX_CLOCK_SKEW => Trust::Doubtful,
             _ => Trust::Unconfirmed,
         };
         // After a quick restart, the WAL shows that the clock has not jumped.
         let is_verified =
-            trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= MAX_CLOCK_SKEW;
+            trust == Trust::Confirmed || !is_new && written.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
         self.unverified = Some(now).filter(|_| !is_verified);
         self.rule = Some(Vote::new(now, trust, members));
     }
@@ -90,7 +90,7 @@ impl Clock {
         let steady = rule.steady;
         let before = rule.offset();
         let has_moved = rule.read(now);
-        if now.steady.saturating_sub(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
+        if now.steady.since(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
             rule.peers.clear();
             self.exchanges.clear();
             let wall = self.unverified.map_or_else(|| time(before, steady), |since| since.wall);
@@ -124,7 +124,7 @@ impl Clock {
         exchange.due = sent + if self.unverified.is_some() { INTERVAL / 10 } else { INTERVAL };
         Some(Reading {
             sent,
-            echo: exchange.heard.map_or(0, |(theirs, ours)| theirs.saturating_add(sent.saturating_sub(ours))),
+            echo: exchange.heard.map_or(SteadyTime::ZERO, |(theirs, ours)| theirs + sent.since(ours)),
             time: time(rule.offset(), sent),
             host: time(rule.host, sent),
             has_jumped: rule.jumped.is_some(),
@@ -140,11 +140,11 @@ impl Clock {
         if exchange.heard.is_some_and(|(latest, _)| sent < latest) {
             return None;
         }
-        if exchange.heard.replace((sent, rule.steady)).is_none() || echo == 0 {
-            exchange.due = 0;
+        if exchange.heard.replace((sent, rule.steady)).is_none() || echo == SteadyTime::ZERO {
+            exchange.due = SteadyTime::ZERO;
         }
         // An echo can be too late, because steady clocks run at slightly different rates.
-        let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > 0);
+        let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > SteadyTime::ZERO);
         let is_fresh = echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
         // Only a round trip tells a clock that is behind from a message that is late.
         if !is_fresh && offset(time, rule.steady) < rule.offset() - MAX_SKEW {
@@ -187,13 +187,13 @@ impl Clock {
         } else if is_alone {
             rule.trust = Trust::Confirmed;
             self.unverified = None;
-        } else if rule.steady.saturating_sub(since.steady) >= timeout {
+        } else if rule.steady.since(since.steady) >= timeout {
             self.unverified = None;
         }
     }
 
     /// Chooses the site's time. Returns it, and true if it has jumped, unless it is still unverified.
-    pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(u64, bool)> {
+    pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(WallTime, bool)> {
         let rule = self.rule.as_mut()?;
         rule.decide();
         let decision = (time(rule.offset(), rule.steady), (rule.offset() - before).abs() > MAX_SKEW);
@@ -249,7 +249,7 @@ impl Clock {
             return;
         }
         self.state.faults += u64::from(error.is_some());
-        self.exchanges.values_mut().for_each(|exchange| exchange.due = 0);
+        self.exchanges.values_mut().for_each(|exchange| exchange.due = SteadyTime::ZERO);
         if self.events.len() == MAX_EVENTS {
             self.events.remove(0);
         }
@@ -259,6 +259,6 @@ impl Clock {
 
 /// Returns what a clock with this offset shows at `steady`.
 #[inline]
-fn time(offset: i128, steady: u64) -> u64 {
-    u64::try_from((offset + i128::from(steady)).max(0)).unwrap_or(u64::MAX)
+fn time(offset: i128, steady: SteadyTime) -> WallTime {
+    WallTime(u64::try_from((offset + i128::from(steady.0)).max(0)).unwrap_or(u64::MAX))
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now, Trust};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, Trust, WallTime};
 
 /// Largest difference between two clocks that agree, in milliseconds.
 pub(super) const MAX_SKEW: i128 = MAX_CLOCK_SKEW as i128;
@@ -50,14 +50,14 @@ pub(super) struct Voter {
 #[derive(Debug, Default)]
 pub(super) struct Vote {
     /// The steady clock at the latest reading.
-    pub(super) steady: u64,
+    pub(super) steady: SteadyTime,
     /// The offset of the host clock, and the same without its recent small jumps.
     pub(super) host: i128,
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
     pub(super) kept: Option<i128>,
     /// The steady clock at the host clock's latest jump, unless that was undone or accepted.
-    pub(super) jumped: Option<u64>,
+    pub(super) jumped: Option<SteadyTime>,
     pub(super) trust: Trust,
     /// The number of other members.
     pub(super) members: usize,
@@ -95,7 +95,7 @@ impl Vote {
     /// Reads the host's clocks. Returns true if the wall clock has moved noticeably, so a decision is due.
     #[inline]
     pub(super) fn read(&mut self, now: Now) -> bool {
-        let slew = i128::from((now.steady / SLEW).saturating_sub(self.steady / SLEW));
+        let slew = i128::from((now.steady.0 / SLEW).saturating_sub(self.steady.0 / SLEW));
         self.anchor += (self.host - self.anchor).clamp(-slew, slew);
         let before = std::mem::replace(&mut self.host, offset(now.wall, now.steady));
         self.steady = now.steady;
@@ -143,7 +143,7 @@ impl Vote {
     fn is_corrected(&self, limit: i128) -> bool {
         let Some(jumped) = self.jumped else { return false };
         let agrees = |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
-        let has_lasted = self.steady.saturating_sub(jumped) >= JUMP_TIMEOUT;
+        let has_lasted = self.steady.since(jumped) >= JUMP_TIMEOUT;
         self.peers.len() + 1 >= self.majority()
             && self.peers.values().all(agrees)
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
@@ -172,6 +172,6 @@ impl Vote {
 
 /// Returns the offset of a clock that shows `time` at `steady`.
 #[inline]
-pub(super) fn offset(time: u64, steady: u64) -> i128 {
-    i128::from(time) - i128::from(steady)
+pub(super) fn offset(time: WallTime, steady: SteadyTime) -> i128 {
+    i128::from(time.0) - i128::from(steady.0)
 }

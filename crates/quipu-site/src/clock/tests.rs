@@ -5,6 +5,7 @@ use quipu_store::{FORMAT, OLDEST, Reply};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
+use crate::protocol::{SteadyTime, WallTime};
 use crate::testing::{Host, TestWal, store};
 use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Message, Settings};
 
@@ -94,14 +95,17 @@ impl Cluster {
 
     fn clocks(&self, at: usize) -> Now {
         let Machine { lead, steady_lead, .. } = self.hosts[at];
-        Now { wall: (BEGIN + self.now).saturating_add_signed(lead), steady: 1 + self.now + steady_lead }
+        Now {
+            wall: WallTime((BEGIN + self.now).saturating_add_signed(lead)),
+            steady: SteadyTime(1 + self.now + steady_lead),
+        }
     }
 
     /// Sets the time of a site as for a command. An older release takes its host's clock as it is.
     fn read(&mut self, at: usize) {
         let now = self.clocks(at);
         let host = &mut self.hosts[at];
-        if host.format == FORMAT { host.site.set_time(now) } else { host.site.store.set_time(now.wall) }
+        if host.format == FORMAT { host.site.set_time(now) } else { host.site.store.set_time(now.wall.0) }
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
+
+use quipu_store::Term;
 
 /// The number of terms whose clocks are remembered.
 const MAX_TERMS: usize = 16;
@@ -20,7 +22,7 @@ const MAX_TICK: u64 = 150;
 /// clock is behind this site's. The smallest bound is too large by only one message delay.
 #[derive(Debug, Default)]
 pub(super) struct ChainClock {
-    terms: BTreeMap<u64, LagSamples>,
+    terms: BTreeMap<Term, LagSamples>,
 }
 
 /// The smallest lags in the current and the previous window, in milliseconds.
@@ -33,7 +35,7 @@ struct LagSamples {
 
 impl ChainClock {
     /// Notes that the clock of a term's leader has reached `time`.
-    pub(super) fn observe(&mut self, term: u64, time: u64, now: Now) {
+    pub(super) fn observe(&mut self, term: Term, time: WallTime, now: Now) {
         let lag = difference(now.wall, time);
         match self.terms.get_mut(&term) {
             Some(samples) => samples.current = samples.current.min(lag),
@@ -42,7 +44,7 @@ impl ChainClock {
     }
 
     /// Notes the time in a heartbeat. Other times can be old, so only heartbeats replace earlier samples.
-    pub(super) fn observe_heartbeat(&mut self, term: u64, time: u64, now: Now) {
+    pub(super) fn observe_heartbeat(&mut self, term: Term, time: WallTime, now: Now) {
         if let Some(samples) = self.terms.get_mut(&term) {
             samples.heartbeats += 1;
             if samples.heartbeats == WINDOW {
@@ -52,34 +54,34 @@ impl ChainClock {
         self.observe(term, time, now);
     }
 
-    pub(super) fn set(&mut self, term: u64, lag: i64) {
+    pub(super) fn set(&mut self, term: Term, lag: i64) {
         self.terms.insert(term, LagSamples { current: lag, previous: lag, heartbeats: 0 });
         if self.terms.len() > MAX_TERMS {
             self.terms.pop_first();
         }
     }
 
-    pub(super) fn lag(&self, term: u64) -> Option<i64> {
+    pub(super) fn lag(&self, term: Term) -> Option<i64> {
         self.terms.get(&term).map(|samples| samples.current.min(samples.previous))
     }
 
     /// Returns a lower bound of the clock of a term's leader.
-    pub(super) fn time(&self, term: u64, now: Now) -> Option<u64> {
-        self.lag(term).map(|lag| now.wall.saturating_add_signed(lag.saturating_neg()))
+    pub(super) fn time(&self, term: Term, now: Now) -> Option<WallTime> {
+        self.lag(term).map(|lag| WallTime(now.wall.0.saturating_add_signed(lag.saturating_neg())))
     }
 
     /// Returns the lag for a new leader whose last entry has this term. It never runs ahead of its own clock.
-    pub(super) fn lag_after(&self, term: u64) -> u64 {
+    pub(super) fn lag_after(&self, term: Term) -> u64 {
         match self.lag(term) {
             Some(lag) => u64::try_from(lag).unwrap_or(0).min(MAX_CLOCK_SKEW),
-            None if term == 0 => 0,
+            None if term == Term::default() => 0,
             None => MAX_CLOCK_SKEW,
         }
     }
 }
 
-fn difference(left: u64, right: u64) -> i64 {
-    left.checked_signed_diff(right).unwrap_or(if left > right { i64::MAX } else { i64::MIN })
+fn difference(left: WallTime, right: WallTime) -> i64 {
+    left.0.checked_signed_diff(right.0).unwrap_or(if left > right { i64::MAX } else { i64::MIN })
 }
 
 /// The time for which this site has been running, in milliseconds.
@@ -87,7 +89,7 @@ fn difference(left: u64, right: u64) -> i64 {
 /// It leaves out most of a stall. Heartbeats wait unread during a stall, so that is no silence of the others.
 pub(super) struct Uptime {
     now: u64,
-    steady: u64,
+    steady: SteadyTime,
     max_step: u64,
 }
 
@@ -97,7 +99,7 @@ impl Uptime {
     }
 
     pub(super) fn advance(&mut self, now: Now) {
-        self.now += now.steady.saturating_sub(self.steady).min(self.max_step);
+        self.now += now.steady.since(self.steady).min(self.max_step);
         self.steady = now.steady;
     }
 

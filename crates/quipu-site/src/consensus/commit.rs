@@ -9,6 +9,7 @@ use quipu_store::{Position, Voter};
 
 use super::log::RaftLog;
 use super::voters::is_majority;
+use crate::wal::WalOffset;
 
 /// The number of syncs in progress that are told apart. Later entries wait for the last one.
 const MAX_SYNCS: usize = 1024;
@@ -18,11 +19,11 @@ const MAX_SYNCS: usize = 1024;
 pub(super) struct Acknowledgements {
     synced: Position,
     /// Later ones, each with the position up to which the WAL must be synced first.
-    unsynced: VecDeque<(Position, u64)>,
+    unsynced: VecDeque<(Position, WalOffset)>,
 }
 
 impl Acknowledgements {
-    pub(super) fn push(&mut self, position: Position, wal_end: u64) {
+    pub(super) fn push(&mut self, position: Position, wal_end: WalOffset) {
         let latest = self.unsynced.back().map_or(self.synced, |(latest, _)| *latest);
         assert!(position.term >= latest.term, "{position:?} is acknowledged after {latest:?}");
         self.unsynced.truncate(MAX_SYNCS - 1);
@@ -30,7 +31,7 @@ impl Acknowledgements {
     }
 
     /// Notes the progress of the disk. Returns true if there is a new acknowledgement.
-    pub(super) fn note_synced(&mut self, wal_synced: u64) -> bool {
+    pub(super) fn note_synced(&mut self, wal_synced: WalOffset) -> bool {
         let before = self.synced;
         // An acknowledged entry must survive a power cut.
         while let Some((position, _)) = self.unsynced.pop_front_if(|(_, end)| *end <= wal_synced) {

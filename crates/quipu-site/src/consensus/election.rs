@@ -4,40 +4,33 @@
 //! one of its voters has the entry, and votes for no log that ends earlier than its own.
 
 use quipu_crdt::NodeName;
-use quipu_store::Voter;
+use quipu_store::{Term, Voter};
 
+use crate::wal::WalOffset;
+use tracing::debug;
+
+use super::role::{Campaign, RaftRole};
 use super::voters::is_majority;
 use super::{Raft, RaftHost};
-use crate::protocol::{Ballot, RaftMessage};
+use crate::protocol::{Ballot, RaftMessage, WallTime};
 
-/// A site's state as a candidate and as a voter.
+/// The timers of elections, and the vote that waits for the disk.
 #[derive(Default)]
 pub(super) struct Elections {
     /// The time at which the site starts a pre-vote.
     deadline: u64,
-    pre_vote: Option<Campaign>,
-    /// The candidacy for the current term. Slow votes can still win it during the next pre-vote.
-    candidacy: Option<Campaign>,
     /// A granted vote, and the position up to which the WAL must be synced before it counts.
-    unsynced_vote: Option<(Ballot, u64)>,
+    unsynced_vote: Option<(Ballot, WalOffset)>,
     /// The latest term whose leader was heard, and the latest time of that.
-    led_term: u64,
+    led_term: Term,
     led_at: u64,
     leaders_seen: u64,
 }
 
-/// A ballot of this site, and the votes for it.
-struct Campaign {
-    ballot: Ballot,
-    votes: Vec<Voter>,
-}
-
 impl Elections {
-    /// Ends all campaigns, because the term has a leader.
-    pub(super) fn note_leader(&mut self, term: u64, now: u64) {
+    pub(super) fn note_leader(&mut self, term: Term, now: u64) {
         self.leaders_seen += u64::from(term != self.led_term);
         (self.led_term, self.led_at) = (term, now);
-        (self.pre_vote, self.candidacy) = (None, None);
     }
 
     pub(super) const fn note_resignation(&mut self, now: u64) {
@@ -63,22 +56,23 @@ impl Raft {
     pub(crate) fn campaign(&mut self, host: &mut dyn RaftHost) {
         let Some(ballot) = self.next_ballot(false, host) else { return };
         self.observe_term(ballot.term, host);
-        self.elections.candidacy = Some(Campaign { ballot, votes: Vec::new() });
+        debug!(term = %ballot.term, last = %ballot.last, "standing for election");
+        self.role = RaftRole::Candidate(Campaign::new(ballot));
         self.request_votes(ballot, host);
         self.grant_vote(ballot, host);
     }
 
     /// Enters a term if it is later than the current one.
-    pub(super) fn observe_term(&mut self, term: u64, host: &mut dyn RaftHost) {
+    pub(super) fn observe_term(&mut self, term: Term, host: &mut dyn RaftHost) {
         if term <= self.term() {
             return;
         }
+        debug!(%term, previous = %self.term(), "entering a later term");
         host.append(self.log.set_vote(term, None));
-        self.following = None;
-        (self.elections.pre_vote, self.elections.candidacy) = (None, None);
         // A vote in the new term promises that no further entry of an earlier leader is accepted.
         self.held.clear();
-        self.resign(host);
+        self.resign("a later term has begun", host);
+        self.role = RaftRole::LEADERLESS;
     }
 
     /// Schedules a pre-vote after `delay`, and a random part of half the timeout that keeps candidates apart.
@@ -89,13 +83,19 @@ impl Raft {
 
     pub(super) fn tick_follower(&mut self, host: &mut dyn RaftHost) {
         let now = self.uptime.now();
-        if self.elections.silence(now) >= self.options.timeout {
-            self.following = None;
+        if let Some(leader) = self.role.followed() {
+            let silence_ms = self.elections.silence(now);
+            if silence_ms < self.options.timeout {
+                return;
+            }
+            debug!(term = %self.term(), %leader, silence_ms, "the leader has timed out");
+            self.role = RaftRole::LEADERLESS;
         }
+
         if now < self.elections.deadline || self.elections.is_syncing() {
             return;
         }
-        self.elections.pre_vote = None;
+        self.role.end_pre_vote();
         // A site that cannot receive the votes would only make better candidates give way.
         if self.is_connected_to_majority() {
             self.start_pre_vote(host);
@@ -104,8 +104,8 @@ impl Raft {
 
     /// Repeats the request for a vote to a site that may have missed it.
     pub(super) fn repeat_vote_request(&self, to: NodeName, host: &mut dyn RaftHost) {
-        if let Some(campaign) = self.elections.pre_vote.as_ref().or(self.elections.candidacy.as_ref()) {
-            self.send(to, RaftMessage::RequestVote(campaign.ballot), host);
+        if let Some(ballot) = self.role.ballot() {
+            self.send(to, RaftMessage::RequestVote(ballot), host);
         }
     }
 
@@ -115,8 +115,11 @@ impl Raft {
         }
         // A candidate whose log ends earlier may lack a committed entry.
         let is_up_to_date = ballot.last >= self.log.last();
-        if !is_up_to_date || host.is_loading() {
-            return;
+        if !is_up_to_date {
+            return self.refuse_vote(ballot, "the candidate's log is behind");
+        }
+        if host.is_loading() {
+            return self.refuse_vote(ballot, "this site is loading, or cannot write");
         }
         if ballot.is_pre_vote {
             self.answer_pre_vote(ballot, host);
@@ -126,6 +129,8 @@ impl Raft {
         let is_free = self.log.voted_for().is_none_or(|candidate| candidate == ballot.candidate);
         if ballot.term == self.term() && is_free {
             self.grant_vote(ballot, host);
+        } else {
+            self.refuse_vote(ballot, "the term is over, or this site has voted in it");
         }
     }
 
@@ -148,13 +153,12 @@ impl Raft {
         &mut self,
         voter: Voter,
         ballot: Ballot,
-        clock: Option<u64>,
+        clock: Option<WallTime>,
         host: &mut dyn RaftHost,
     ) {
-        let elections = &mut self.elections;
-        let campaign = if ballot.is_pre_vote { &mut elections.pre_vote } else { &mut elections.candidacy };
-        let Some(campaign) = campaign.as_mut().filter(|campaign| campaign.ballot == ballot) else { return };
+        let Some(campaign) = self.role.campaign_mut(ballot) else { return };
         if self.log.voters().contains(&voter) && !campaign.votes.contains(&voter) {
+            debug!(term = %ballot.term, voter = %voter.name, pre_vote = ballot.is_pre_vote, "received a vote");
             campaign.votes.push(voter);
         }
         // The candidate may not have heard the previous leader.
@@ -176,7 +180,8 @@ impl Raft {
     fn start_pre_vote(&mut self, host: &mut dyn RaftHost) {
         let Some(ballot) = self.next_ballot(true, host) else { return };
         self.reset_election_timer(self.options.timeout / 2, host);
-        self.elections.pre_vote = Some(Campaign { ballot, votes: Vec::new() });
+        debug!(term = %ballot.term, last = %ballot.last, "starting a pre-vote");
+        self.role.begin_pre_vote(ballot);
         self.request_votes(ballot, host);
         self.receive_vote(self.me, ballot, None, host);
     }
@@ -184,23 +189,42 @@ impl Raft {
     fn answer_pre_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
         // A leader stays in office while a majority hears it.
         let is_loyal = self.leader().is_some();
-        if is_loyal || ballot.term <= self.term() || self.elections.is_syncing() {
-            return;
+        if is_loyal {
+            return self.refuse_vote(ballot, "this site hears a leader");
         }
+        if ballot.term <= self.term() || self.elections.is_syncing() {
+            return self.refuse_vote(ballot, "an election is under way");
+        }
+
         // Of two simultaneous candidates, the lower by position and name gives way, so the vote is not split.
         let is_ahead = (self.log.last(), self.me) > (ballot.last, ballot.candidate);
-        if !(is_ahead && self.elections.pre_vote.is_some()) {
+        if !(is_ahead && matches!(self.role, RaftRole::PreCandidate { .. })) {
             let pause = self.uptime.now().saturating_add(self.options.timeout / 2);
             self.elections.deadline = self.elections.deadline.max(pause);
-            self.elections.pre_vote = None;
+            self.role.end_pre_vote();
         }
         self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock: None }, host);
     }
 
     pub(super) fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
         host.append(self.log.set_vote(ballot.term, Some(ballot.candidate)));
-        self.elections.pre_vote = None;
+        debug!(term = %ballot.term, candidate = %ballot.candidate.name, "granting a vote");
+        self.role.end_pre_vote();
         self.elections.unsynced_vote = Some((ballot, host.sync()));
+    }
+
+    /// Records why a candidate gets no vote. The candidate is not told.
+    fn refuse_vote(&self, ballot: Ballot, reason: &str) {
+        let Ballot { candidate, term, last, is_pre_vote } = ballot;
+        debug!(
+            %term,
+            candidate = %candidate.name,
+            pre_vote = is_pre_vote,
+            candidate_last = %last,
+            last = %self.log.last(),
+            reason,
+            "refusing a vote"
+        );
     }
 
     fn request_votes(&self, ballot: Ballot, host: &mut dyn RaftHost) {
@@ -213,7 +237,7 @@ impl Raft {
     fn next_ballot(&self, is_pre_vote: bool, host: &dyn RaftHost) -> Option<Ballot> {
         let is_complete = !host.is_loading() && !self.log.has_gap();
         let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && is_complete;
-        let term = self.term().checked_add(1).filter(|_| can_lead && !self.is_leader())?;
+        let term = self.term().next().filter(|_| can_lead && !self.is_leader())?;
         Some(Ballot { candidate: self.me, term, last: self.log.last(), is_pre_vote })
     }
 }

@@ -2,7 +2,9 @@
 
 use quipu_crdt::NodeName;
 use quipu_store::Voter;
+use tracing::debug;
 
+use super::role::RaftRole;
 use super::voters::is_majority;
 use super::{Raft, RaftHost};
 use crate::protocol::{RaftHeartbeat, RaftMessage};
@@ -25,7 +27,7 @@ impl Raft {
     pub(crate) fn note_alive(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         self.uptime.advance(host.now());
         self.contacts.note_alive(name, self.uptime.now());
-        if self.following == Some(name) {
+        if self.role.followed() == Some(name) {
             self.follow(name, host);
         }
     }
@@ -36,7 +38,7 @@ impl Raft {
             self.is_leader()
                 || self.contacts.reachable(self.uptime.now()).any(|site| site.sender.name == *name)
         };
-        self.leader().filter(is_reachable).or_else(|| self.relay()).or(self.following)
+        self.leader().filter(is_reachable).or_else(|| self.relay()).or(self.role.followed())
     }
 
     /// Returns a follower that hears the leader, and can pass requests on to it.
@@ -61,7 +63,7 @@ impl Raft {
     pub(super) fn receive_heartbeat(&mut self, heartbeat: RaftHeartbeat, host: &mut dyn RaftHost) {
         let RaftHeartbeat { sender, term, leader_clock, applied, .. } = heartbeat;
         self.observe_term(term, host);
-        let had_leader = self.following.is_some();
+        let had_leader = self.role.followed().is_some();
         if term == self.term() && !self.is_leader() {
             if let Some(time) = leader_clock {
                 self.follow(sender.name, host);
@@ -76,7 +78,7 @@ impl Raft {
             }
         }
         let is_back = self.contacts.note_heartbeat(heartbeat, self.uptime.now());
-        if had_leader != self.following.is_some() {
+        if had_leader != self.role.followed().is_some() {
             self.send_heartbeats(host);
         } else if is_back {
             self.send_heartbeat(sender.name, host);
@@ -98,11 +100,11 @@ impl Raft {
     pub(super) fn send_heartbeat(&self, to: NodeName, host: &mut dyn RaftHost) {
         let needs_voters =
             self.is_leader() && self.contacts.latest(to).is_some_and(|latest| latest.sender.is_witness);
-        let followed = self.following.and_then(|name| self.contacts.latest(name));
+        let followed = self.role.followed().and_then(|name| self.contacts.latest(name));
         let heartbeat = RaftHeartbeat {
             sender: self.me,
             term: self.term(),
-            leader_clock: self.is_leader().then(|| host.now().wall.saturating_sub(self.lag())),
+            leader_clock: self.is_leader().then(|| host.now().wall.before(self.lag())),
             acknowledged: self.acknowledgements.synced(),
             applied: self.log.applied(),
             leader: if self.is_leader() { Some(self.me) } else { followed.map(|site| site.sender) },
@@ -130,7 +132,10 @@ impl Raft {
     }
 
     fn follow(&mut self, leader: NodeName, host: &mut dyn RaftHost) {
-        self.following = Some(leader);
+        if self.role.followed() != Some(leader) {
+            debug!(term = %self.term(), %leader, last = %self.log.last(), "following a leader");
+        }
+        self.role = RaftRole::Follower { leader: Some(leader) };
         self.least_lag = 0;
         self.elections.note_leader(self.log.term(), self.uptime.now());
         self.reset_election_timer(self.options.timeout, host);
@@ -138,8 +143,9 @@ impl Raft {
 
     /// Notes that a site does not lead. If it did, an election need not wait for a silence.
     fn lose_leader(&mut self, name: NodeName, host: &mut dyn RaftHost) {
-        if self.following == Some(name) {
-            self.following = None;
+        if self.role.followed() == Some(name) {
+            debug!(term = %self.term(), leader = %name, "the leader has resigned, or its link has ended");
+            self.role = RaftRole::LEADERLESS;
             self.reset_election_timer(0, host);
         }
     }

@@ -5,6 +5,7 @@ use quipu_store::Rope;
 
 use super::log::RaftEntry;
 use crate::protocol::{Now, RaftMessage};
+use crate::wal::WalOffset;
 
 /// The site around a [`Raft`](super::Raft): its clocks, its WAL, its store and its links.
 ///
@@ -20,10 +21,10 @@ pub(crate) trait RaftHost {
     fn append(&mut self, record: Rope);
 
     /// Requests an fsync of the whole WAL, and returns the WAL's end.
-    fn sync(&mut self) -> u64;
+    fn sync(&mut self) -> WalOffset;
 
     /// Returns the position before which the WAL is on disk.
-    fn synced(&self) -> u64;
+    fn synced(&self) -> WalOffset;
 
     /// Returns true if the WAL has the plain writes that the entry's author had seen.
     fn has_past(&self, entry: &RaftEntry) -> bool;

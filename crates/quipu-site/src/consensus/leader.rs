@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use quipu_crdt::NodeName;
 use quipu_store::{Position, Voter};
+use tracing::debug;
 
+use super::role::RaftRole;
 use super::stream::{EntryStream, MAX_OPEN_BYTES};
 use super::voters::{self, Seat};
 use super::{Raft, RaftHost, witness};
@@ -49,7 +51,7 @@ impl Leadership {
 impl Raft {
     /// Sets the lag of the chain's clock, if this site is the leader.
     pub(crate) fn set_lag(&mut self, lag: u64) {
-        if let Some(leadership) = &mut self.leadership {
+        if let RaftRole::Leader(leadership) = &mut self.role {
             leadership.lag = lag;
             let term = self.log.term();
             self.log.clock_mut().set(term, lag.try_into().unwrap_or(i64::MAX));
@@ -58,7 +60,7 @@ impl Raft {
 
     /// Resigns, and stands at once for a term with at least this lag. The lag of a term must never grow.
     pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
-        self.resign(host);
+        self.resign("the chain's clock needs a larger lag", host);
         self.campaign(host);
         self.least_lag = lag;
     }
@@ -79,27 +81,28 @@ impl Raft {
             .filter(|site| to.is_none_or(|name| name == site.name))
             .max_by_key(|site| self.contacts.progress(site))?;
         let deadline = now.saturating_add(self.options.timeout.saturating_mul(2));
-        self.leadership.as_mut()?.transfer = Some(LeaderTransfer { successor, deadline, is_sent: false });
+        self.role.leadership_mut()?.transfer = Some(LeaderTransfer { successor, deadline, is_sent: false });
+        debug!(term = %self.term(), successor = %successor.name, "transferring the leadership");
         self.continue_transfer(host);
         Some(successor.name)
     }
 
     /// Returns true if this site leads, and has committed entries that it had not sent to a site.
     pub(crate) fn has_skipped(&self, name: NodeName) -> bool {
-        self.leadership.as_ref().is_some_and(|leadership| {
+        self.role.leadership().is_some_and(|leadership| {
             leadership.streams.get(&name).is_none_or(|stream| stream.sent() < self.log.applied())
         })
     }
 
     /// Returns the number of milliseconds by which the leader keeps the chain's clock behind its own.
     pub(crate) fn lag(&self) -> u64 {
-        self.leadership.as_ref().map_or(0, |leadership| leadership.lag)
+        self.role.leadership().map_or(0, |leadership| leadership.lag)
     }
 
     /// Returns true if this site leads, transfers nothing, and has room for more open entries. The first entry
     /// of a term must be proposed in any case, because it commits the inherited ones.
     pub(crate) fn accepts_proposals(&self) -> bool {
-        self.leadership.as_ref().is_some_and(|leadership| leadership.transfer.is_none())
+        self.role.leadership().is_some_and(|leadership| leadership.transfer.is_none())
             && self.open_bytes() < MAX_OPEN_BYTES
     }
 
@@ -109,7 +112,7 @@ impl Raft {
             return None;
         }
         let now = self.uptime.now();
-        let recent = self.leadership.as_ref()?.position_before(self.timeouts(IN_SYNC_WITHIN), now);
+        let recent = self.role.leadership()?.position_before(self.timeouts(IN_SYNC_WITHIN), now);
         let is_in_sync = |site: &RaftHeartbeat| site.applied.term == self.term() && site.applied >= recent;
         let is_fit = |site: &&RaftHeartbeat| {
             let is_ready = self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
@@ -128,8 +131,7 @@ impl Raft {
         assert!(!self.me.is_witness && !self.is_leader(), "a witness or a leader wins term {term}");
         let since = self.uptime.now();
         self.elections.note_leader(self.log.term(), since);
-        self.following = None;
-        self.leadership = Some(Leadership {
+        self.role = RaftRole::Leader(Leadership {
             since,
             lag: 0,
             streams: BTreeMap::new(),
@@ -140,12 +142,16 @@ impl Raft {
         let inherited = self.log.clock().lag_after(self.log.last().term);
         let least = std::mem::take(&mut self.least_lag);
         self.set_lag(inherited.max(least));
+
+        debug!(%term, last = %self.log.last(), open = self.open().len(), lag_ms = self.lag(), "leading");
         self.send_heartbeats(host);
     }
 
     /// Ends this site's leadership, if it has one. Its open entries stay, and the next leader may commit them.
-    pub(crate) fn resign(&mut self, host: &mut dyn RaftHost) {
-        if self.leadership.take().is_some() {
+    pub(crate) fn resign(&mut self, reason: &str, host: &mut dyn RaftHost) {
+        if self.is_leader() {
+            debug!(term = %self.term(), open = self.open().len(), reason, "resigning");
+            self.role = RaftRole::LEADERLESS;
             self.elections.note_resignation(self.uptime.now());
             self.reset_election_timer(self.options.timeout, host);
             self.send_heartbeats(host);
@@ -155,13 +161,16 @@ impl Raft {
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
         let (now, kept) = (self.uptime.now(), self.timeouts(IN_SYNC_WITHIN));
         let is_connected = self.is_connected_to_majority();
-        let Some(leadership) = &mut self.leadership else { return };
+        let RaftRole::Leader(leadership) = &mut self.role else { return };
         // The voters that still hear an isolated leader would refuse to elect another one.
         let is_isolated = !is_connected && now - leadership.since >= self.options.timeout;
-        if is_isolated || host.is_loading() {
-            self.resign(host);
-            return;
+        if is_isolated {
+            return self.resign("no majority is connected", host);
         }
+        if host.is_loading() {
+            return self.resign("this site is loading, or cannot write", host);
+        }
+
         leadership.history.push_back((now, self.log.last()));
         while leadership.history.get(1).is_some_and(|(time, _)| now - time >= kept) {
             leadership.history.pop_front();
@@ -178,7 +187,7 @@ impl Raft {
 
     /// Tells the successor to start its election, once it has the whole log.
     pub(super) fn continue_transfer(&mut self, host: &mut dyn RaftHost) {
-        let Some(Leadership { transfer: Some(transfer), .. }) = &mut self.leadership else { return };
+        let RaftRole::Leader(Leadership { transfer: Some(transfer), .. }) = &mut self.role else { return };
         if !transfer.is_sent && self.contacts.progress(&transfer.successor) >= self.log.last() {
             transfer.is_sent = true;
             let successor = transfer.successor.name;
@@ -188,7 +197,7 @@ impl Raft {
 
     /// Sends the witness the leader's position, if open entries cannot be committed without it.
     pub(super) fn inform_witness(&self, host: &mut dyn RaftHost) {
-        let Some(leadership) = &self.leadership else { return };
+        let RaftRole::Leader(leadership) = &self.role else { return };
         let overdue = || leadership.position_before(self.options.timeout, self.uptime.now());
         let keeps_up = |voter: &Voter| {
             *voter == self.me || self.is_connected(voter) && self.contacts.progress(voter) >= overdue()

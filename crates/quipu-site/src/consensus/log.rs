@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{FrameError, Position, Rope, Voter};
+use quipu_store::{FrameError, Position, Rope, Term, Voter};
+
+use crate::protocol::WallTime;
+use tracing::debug;
 
 use super::clock::ChainClock;
 use super::record::{RaftRecord, RecordBody, RecordOwner};
@@ -18,7 +21,7 @@ pub(crate) struct RaftEntry {
     pub(crate) position: Position,
     pub(crate) previous: Position,
     /// The chain's clock when the entry was made.
-    pub(crate) time: u64,
+    pub(crate) time: WallTime,
     /// The new voters, if the entry changes them.
     pub(crate) voters: Option<Vec<Voter>>,
     pub(crate) frame: Rope,
@@ -45,7 +48,7 @@ impl RaftEntry {
 #[derive(Debug, Default)]
 pub struct RaftLog {
     owner: Option<RecordOwner>,
-    term: u64,
+    term: Term,
     voted_for: Option<Voter>,
     /// The store's latest entry, and the voters after it. The store persists both.
     applied: Position,
@@ -116,7 +119,7 @@ impl RaftLog {
     }
 
     #[must_use]
-    pub(super) fn set_vote(&mut self, term: u64, voted_for: Option<Voter>) -> Rope {
+    pub(super) fn set_vote(&mut self, term: Term, voted_for: Option<Voter>) -> Rope {
         assert!(term >= self.term, "the term goes back from {} to {term}", self.term);
         let is_free = term > self.term || self.voted_for.is_none() || self.voted_for == voted_for;
         assert!(is_free, "a second vote in term {term}: for {voted_for:?} after {:?}", self.voted_for);
@@ -139,6 +142,11 @@ impl RaftLog {
         assert!(position.term <= self.term, "the entry {position:?} is from after term {}", self.term);
         assert!(self.contains(previous), "the log lacks {previous:?}, the predecessor of {position:?}");
         assert!(previous.index >= self.commit_index, "the entry {position:?} replaces a committed one");
+
+        if let Some(voters) = &entry.voters {
+            let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
+            debug!(%position, voters = names.join(","), "changing the voters");
+        }
         let record = self.entry_record(&entry);
         self.push(entry);
         record
@@ -173,7 +181,7 @@ impl RaftLog {
         &self.clock
     }
 
-    pub(super) const fn term(&self) -> u64 {
+    pub(super) const fn term(&self) -> Term {
         self.term
     }
 
@@ -264,6 +272,9 @@ impl RaftLog {
     }
 
     fn remove_after(&mut self, index: u64) {
+        if let Some(first) = self.after(index).next() {
+            debug!(from = %first.position, to = %self.last(), "discarding entries of a deposed leader");
+        }
         while let Some(entry) = self.open.pop_back_if(|entry| entry.position.index > index) {
             self.open_bytes -= entry.bytes();
         }

@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `host.rs` | the disk, links and clocks that [`Raft`] is given |
 //! | `log.rs`, `record.rs` | the persistent state, and its records in the WAL |
+//! | `role.rs` | follower, pre-candidate, candidate or leader |
 //! | `contacts.rs`, `heartbeat.rs` | the state of the other sites, and the detection of failures |
 //! | `election.rs` | pre-votes and votes |
 //! | `leader.rs` | a leader's term of office, and its transfer |
@@ -19,7 +20,7 @@
 //! | `voters.rs`, `witness.rs` | the choice of voters, and the use of a witness |
 //! | `clock.rs` | the chain's clock across leaders, and the time of timeouts |
 //!
-//! `docs/internals/failover-design.md` has the reasons.
+//! Every change of term or role is a `tracing` event. `docs/internals/failover-design.md` has the reasons.
 //!
 //! Imports: `protocol`.
 
@@ -33,6 +34,7 @@ mod leader;
 mod log;
 mod record;
 mod replication;
+mod role;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -40,7 +42,8 @@ mod voters;
 mod witness;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Position, Rope, Voter};
+use quipu_store::{Position, Rope, Term, Voter};
+use tracing::debug;
 
 use crate::protocol::RaftMessage;
 use clock::Uptime;
@@ -48,9 +51,9 @@ use commit::Acknowledgements;
 use contacts::Contacts;
 use election::Elections;
 pub(crate) use host::RaftHost;
-use leader::Leadership;
 pub(crate) use log::RaftEntry;
 pub use log::RaftLog;
+use role::RaftRole;
 use stream::HeldEntries;
 
 /// The settings of one site.
@@ -72,9 +75,7 @@ pub(crate) struct Raft {
     /// The members of the cluster at the latest tick.
     members: Vec<NodeName>,
     elections: Elections,
-    /// The other site that leads the current term, while it is heard.
-    following: Option<NodeName>,
-    leadership: Option<Leadership>,
+    role: RaftRole,
     /// The least lag of the chain's clock if this site wins the election that it has begun to raise it.
     least_lag: u64,
     held: HeldEntries,
@@ -114,12 +115,12 @@ impl Raft {
             contacts: Contacts::new(options.timeout),
             members: Vec::new(),
             elections: Elections::default(),
-            following: None,
-            leadership: None,
+            role: RaftRole::LEADERLESS,
             least_lag: 0,
             held: HeldEntries::default(),
             acknowledgements: Acknowledgements::default(),
         };
+        debug!(term = %raft.term(), %applied, last = %raft.log.last(), "joining the consensus");
         raft.observe_term(applied.term, host);
         raft.reset_election_timer(options.timeout, host);
         if raft.log.last() > applied {
@@ -158,7 +159,10 @@ impl Raft {
             RaftMessage::Vote { voter, ballot, clock } if voter.name == from => {
                 self.receive_vote(voter, ballot, clock, host);
             }
-            RaftMessage::TimeoutNow(term) if term == self.term() => self.campaign(host),
+            RaftMessage::TimeoutNow(term) if term == self.term() => {
+                debug!(%term, leader = %from, "the leader hands over to this site");
+                self.campaign(host);
+            }
             RaftMessage::Witness(position) => self.receive_position(position, host),
             _ => {}
         }
@@ -181,16 +185,16 @@ impl Raft {
     }
 
     pub(crate) const fn is_leader(&self) -> bool {
-        self.leadership.is_some()
+        matches!(self.role, RaftRole::Leader(_))
     }
 
-    pub(crate) const fn term(&self) -> u64 {
+    pub(crate) const fn term(&self) -> Term {
         self.log.term()
     }
 
     /// Returns the leader, if it is this site or this site hears it.
     pub(crate) fn leader(&self) -> Option<NodeName> {
-        if self.is_leader() { Some(self.me.name) } else { self.following }
+        if self.is_leader() { Some(self.me.name) } else { self.role.followed() }
     }
 
     /// Returns the voters. A change counts from its proposal on.

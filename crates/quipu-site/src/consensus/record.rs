@@ -1,15 +1,17 @@
 //! The records of the consensus in the WAL. Since format 6.
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{FrameError, Position, Rope, Voter};
+use quipu_store::{FrameError, Position, Rope, Term, Voter};
 use serde::{Deserialize, Serialize};
+
+use crate::protocol::WallTime;
 
 /// A change of the persistent state.
 #[derive(Serialize, Deserialize)]
 pub(super) struct RaftRecord {
     pub(super) owner: RecordOwner,
     /// A term, and the number of milliseconds by which its leader's clock is at most behind this site's.
-    pub(super) lag: Option<(u64, i64)>,
+    pub(super) lag: Option<(Term, i64)>,
     pub(super) body: RecordBody,
 }
 
@@ -24,9 +26,9 @@ pub(super) struct RecordOwner {
 #[derive(Serialize, Deserialize)]
 pub(super) enum RecordBody {
     /// The current term, and the vote in it.
-    Vote { term: u64, voted_for: Option<Voter> },
+    Vote { term: Term, voted_for: Option<Voter> },
     /// An accepted entry. Its frame follows the record.
-    Entry { position: Position, previous: Position, time: u64, voters: Option<Vec<Voter>> },
+    Entry { position: Position, previous: Position, time: WallTime, voters: Option<Vec<Voter>> },
     /// The position that a witness has acknowledged.
     Witnessed(Position),
 }

@@ -1,9 +1,11 @@
 //! The way of an entry: the leader proposes it, the voters accept and acknowledge it, and each one commits it.
 
 use quipu_crdt::NodeName;
-use quipu_store::{Position, Voter};
+use quipu_store::{Position, Term, Voter};
+use tracing::debug;
 
 use super::commit::is_committed;
+use super::role::RaftRole;
 use super::voters::is_single_change;
 use super::{Raft, RaftEntry, RaftHost, witness};
 use crate::protocol::{Append, RaftMessage};
@@ -16,9 +18,10 @@ impl Raft {
             self.may_change_voters() && is_single_change(self.voters(), new) && new.contains(&self.me)
         });
         if !(self.is_leader() && follows && is_safe && entry.is_well_formed()) {
-            self.resign(host);
+            self.resign("an own entry cannot follow the log", host);
             return false;
         }
+
         host.append(self.log.append(entry));
         self.acknowledge_after_sync(host);
         for follower in self.followers() {
@@ -30,7 +33,7 @@ impl Raft {
     /// Sends a follower its next entries, until they exceed `room` bytes.
     pub(crate) fn send_entries(&mut self, to: NodeName, mut room: usize, host: &mut dyn RaftHost) {
         let is_follower = self.followers().any(|follower| follower.name == to);
-        let Some(leadership) = self.leadership.as_mut().filter(|_| is_follower && room > 0) else { return };
+        let Some(leadership) = self.role.leadership_mut().filter(|_| is_follower && room > 0) else { return };
         let stream = leadership.stream(to);
         while room > 0
             && let Some(append) = stream.next(&self.log, &mut room)
@@ -50,7 +53,10 @@ impl Raft {
         }
         // Only a later leader can have committed an entry that this one lacks.
         if !self.log.contains(position) {
-            self.resign(host);
+            self.resign("a later leader has committed an entry", host);
+        }
+        if position.term > self.log.applied().term {
+            debug!(term = %position.term, %position, "applied the first entry of a term");
         }
         self.log.set_applied(position);
         self.log.set_applied_voters(voters);
@@ -66,7 +72,7 @@ impl Raft {
 
     /// Sends a site all open entries again, if this site leads.
     pub(super) fn restart_stream(&mut self, to: NodeName, host: &mut dyn RaftHost) {
-        if let Some(leadership) = &mut self.leadership {
+        if let RaftRole::Leader(leadership) = &mut self.role {
             leadership.stream(to).rewind(Position::default());
             host.wake(to);
         }
@@ -77,7 +83,7 @@ impl Raft {
         let is_behind =
             |voter: &Voter| self.open().len() > 0 && self.contacts.progress(voter) < self.log.last();
         let behind: Vec<Voter> = self.followers().filter(is_behind).collect();
-        let Some(leadership) = &mut self.leadership else { return };
+        let RaftRole::Leader(leadership) = &mut self.role else { return };
         for follower in behind {
             leadership.stream(follower.name).request_probe();
             host.wake(follower.name);
@@ -87,14 +93,15 @@ impl Raft {
     pub(super) fn receive_reject(
         &mut self,
         from: NodeName,
-        term: u64,
+        term: Term,
         round: u64,
         last: Position,
         host: &mut dyn RaftHost,
     ) {
-        let Some(leadership) = self.leadership.as_mut().filter(|_| term == self.log.term()) else { return };
+        let Some(leadership) = self.role.leadership_mut().filter(|_| term == self.log.term()) else { return };
         let stream = leadership.stream(from);
         if round == stream.round() {
+            debug!(%term, follower = %from, %last, "resending entries");
             stream.rewind(self.log.latest_implied_by(last).unwrap_or_default());
             host.wake(from);
         }

@@ -9,6 +9,7 @@ use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
 use crate::site::Opened;
+use crate::wal::WalOffset;
 
 /// An open directory.
 pub struct Found {
@@ -66,7 +67,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
     let tail = Tail { segments: found.segments, snapshot: found.snapshot, ..Tail::default() };
-    let content = Opened { last_snapshot, ..Opened::from(store) };
+    let content = Opened { last_snapshot: WalOffset(last_snapshot), ..Opened::from(store) };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
     found.replay_wal(files, must.synced.max(last_snapshot))?;
@@ -78,12 +79,12 @@ impl Found {
     fn replay_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_stale_segments(files)?;
         let segments = self.tail.segments.clone();
-        if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
-            return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
+        if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot.0) {
+            return Err(OpenError::Missing(file_name("log", self.content.last_snapshot.0)));
         }
         for (index, base) in segments.iter().copied().enumerate() {
             let next = segments.get(index + 1).copied();
-            if next.is_some_and(|next| next <= self.content.last_snapshot) {
+            if next.is_some_and(|next| next <= self.content.last_snapshot.0) {
                 continue;
             }
             self.replay_segment(files, base, next, least)?;
@@ -141,7 +142,7 @@ impl Found {
     /// cut can bring back some of the files that were deleted.
     fn drop_stale_segments(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let segments = &mut self.tail.segments;
-        let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
+        let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot.0);
         let mut begin = 0;
         for (index, pair) in covered.enumerate() {
             let name = file_name("log", pair[0]);

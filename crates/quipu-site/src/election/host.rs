@@ -9,12 +9,13 @@ use crate::consensus::{RaftEntry, RaftHost};
 use crate::home::readiness::Handover;
 use crate::protocol::{Message, Now, RaftMessage};
 use crate::replica::Cx;
+use crate::wal::WalOffset;
 
 /// The state of the host between steps.
 #[derive(Default)]
 pub(super) struct HostState {
     /// The position up to which Raft needs the WAL on disk.
-    pub(super) needs_synced: u64,
+    pub(super) needs_synced: WalOffset,
     /// The links that should get room at once.
     pub(super) woken: BTreeSet<NodeName>,
     /// True while the WAL cannot be written, or its fsync hangs.
@@ -46,12 +47,12 @@ impl RaftHost for Host<'_, '_> {
         append(&record, self.cx);
     }
 
-    fn sync(&mut self) -> u64 {
+    fn sync(&mut self) -> WalOffset {
         self.state.needs_synced = self.cx.wal.end();
         self.state.needs_synced
     }
 
-    fn synced(&self) -> u64 {
+    fn synced(&self) -> WalOffset {
         self.cx.wal.synced()
     }
 

@@ -2,7 +2,8 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
-    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Voter, continue_chain, draft,
+    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Term, Voter, continue_chain,
+    draft,
 };
 
 use super::host::Host;
@@ -10,7 +11,7 @@ use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
 use crate::home::readiness::Handover;
-use crate::protocol::{Effect, Envelope, Message, Now, Reason};
+use crate::protocol::{Effect, Envelope, Message, Now, Reason, SteadyTime, WallTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -25,7 +26,7 @@ const CATCH_UP_INTERVAL: u64 = 30_000;
 
 /// The state of the leader in one term.
 pub(super) struct Leader {
-    term: u64,
+    term: Term,
     draft: Store,
     /// The received requests, and the blocked clients of all sites.
     homes: Homes,
@@ -33,13 +34,13 @@ pub(super) struct Leader {
     /// The effects of the tasks that have run, with the position of their entry.
     effects: Vec<(Position, Vec<Effect>)>,
     /// The steady clock at the latest proposal.
-    proposed: u64,
+    proposed: SteadyTime,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
     /// The position after whose commit the chain's clock jumps to this site's. No task runs until then.
     catching_up: Option<Position>,
     /// The steady time before which the leader does not try to catch up.
-    next_catch_up: u64,
+    next_catch_up: SteadyTime,
 }
 
 impl Leader {
@@ -56,10 +57,10 @@ impl Leader {
             homes: Homes::for_draft(),
             sessions: Sessions::default(),
             effects: Vec::new(),
-            proposed: 0,
+            proposed: SteadyTime::ZERO,
             successor: None,
             catching_up: None,
-            next_catch_up: 0,
+            next_catch_up: SteadyTime::ZERO,
         };
         leader.propose_empty(None, raft, host);
         Ok(leader)
@@ -73,7 +74,7 @@ impl Leader {
         draft::release(&mut self.draft, store);
     }
 
-    pub(super) const fn term(&self) -> u64 {
+    pub(super) const fn term(&self) -> Term {
         self.term
     }
 
@@ -195,7 +196,7 @@ impl Leader {
         self.homes.readiness.reduce_lag(&mut self.draft, now);
         raft.set_lag(self.draft.lag());
         self.enter(host.cx);
-        draft::trim(&mut self.draft, host.cx.store, now.steady);
+        draft::trim(&mut self.draft, host.cx.store, now.steady.0);
         self.suspend_without_quorum(host.cx);
         self.leave(None, raft, host);
         if let Some(voters) = raft.next_voters() {
@@ -244,7 +245,7 @@ impl Leader {
         while let Some(handover) = Handover::next(&self.draft, Some(name), peers, now) {
             // The first measurement is the most exact one.
             let handover = earlier.take_if(|earlier| earlier.is_same_move(&handover)).unwrap_or(handover);
-            if handover.lag > self.draft.lag() || self.draft.now() > self.running_time(now) {
+            if handover.lag > self.draft.lag() || WallTime(self.draft.now()) > self.running_time(now) {
                 return Err(handover);
             }
             handover.confirm(&mut self.draft);
@@ -280,12 +281,12 @@ impl Leader {
     /// Sets the draft's time. It stands still while a move is unconfirmed, whose clock may be slower.
     fn advance_clock(&mut self, now: Now) {
         let limit = self.draft.handed_over().map_or(u64::MAX, |_| self.draft.now() + self.draft.lag());
-        self.draft.set_time(now.wall.min(limit));
+        self.draft.set_time(now.wall.0.min(limit));
     }
 
     /// Returns the time that the draft has unless its clock stands still.
-    const fn running_time(&self, now: Now) -> u64 {
-        now.wall.saturating_sub(self.draft.lag())
+    const fn running_time(&self, now: Now) -> WallTime {
+        now.wall.before(self.draft.lag())
     }
 
     /// Proposes the new frames of the draft. The last one has new `voters`, if there are any.
@@ -294,7 +295,7 @@ impl Leader {
         draft::leave(&mut self.draft, host.cx.store);
         // The draft's clock stands still while it is ahead. Voters would take such a time for that of a
         // running clock, and the next leader would end locks early.
-        let time = self.draft.now().min(self.running_time(host.cx.now));
+        let time = WallTime(self.draft.now()).min(self.running_time(host.cx.now));
         let proposed = raft.position().index;
         let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();
         while let Some(frame) = frames.next() {

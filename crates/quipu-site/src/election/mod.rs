@@ -20,13 +20,14 @@ pub(crate) mod start;
 mod tests;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ChainReport, ELECTED, Position, Store, Voter, draft};
+use quipu_store::{ChainReport, ELECTED, Position, Store, Term, Voter, draft};
 
 use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
 use crate::home::Homes;
 use crate::protocol::{RaftMessage, Role};
 use crate::replica::{Cx, members};
 use crate::replication::{Peers, VoteLinks};
+use crate::wal::WalOffset;
 use host::{Host, HostState};
 use leader::Leader;
 use routing::Router;
@@ -44,7 +45,7 @@ pub(crate) struct Election {
     router: Router,
     host: HostState,
     /// The position of the snapshot behind which the WAL has a checkpoint of the log.
-    checkpoint: Option<u64>,
+    checkpoint: Option<WalOffset>,
     /// True once the site is about to stop.
     is_closed: bool,
 }
@@ -68,7 +69,7 @@ pub struct ElectionStatus {
     /// True if requests reach the leader through another site.
     pub is_relayed: bool,
     /// The latest term that this site knows.
-    pub term: u64,
+    pub term: Term,
     /// The latest list of voters, which may not be committed yet.
     pub voters: Vec<Voter>,
     /// The number of voters that this site reaches in both directions, itself included.
@@ -162,7 +163,7 @@ impl Election {
         self.with_raft(cx, |joined, host| {
             if joined.chain == chain {
                 joined.raft.receive(from, message, host);
-                if std::mem::take(&mut joined.is_founder) && joined.raft.term() == 0 {
+                if std::mem::take(&mut joined.is_founder) && joined.raft.term() == Term::default() {
                     joined.raft.campaign(host);
                 }
             }
@@ -208,7 +209,7 @@ impl Election {
     }
 
     /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records behind that.
-    pub(crate) fn checkpoint(&mut self, snapshot: Option<u64>, cx: &mut Cx<'_>) {
+    pub(crate) fn checkpoint(&mut self, snapshot: Option<WalOffset>, cx: &mut Cx<'_>) {
         if std::mem::replace(&mut self.checkpoint, snapshot) != snapshot {
             let records = self
                 .joined
@@ -231,7 +232,7 @@ impl Election {
     }
 
     /// Returns the position up to which the WAL must be synced.
-    pub(crate) const fn needs_synced(&self) -> u64 {
+    pub(crate) const fn needs_synced(&self) -> WalOffset {
         self.host.needs_synced
     }
 
@@ -278,7 +279,7 @@ impl Election {
     }
 
     /// Returns the latest term, and true if this site is its leader.
-    pub(crate) fn leadership(&self) -> Option<(u64, bool)> {
+    pub(crate) fn leadership(&self) -> Option<(Term, bool)> {
         self.active().map(|joined| (joined.raft.term(), joined.raft.is_leader()))
     }
 
@@ -419,7 +420,7 @@ impl Joined {
             match Leader::new(&mut self.raft, host) {
                 Ok(leader) => self.leader = Some(leader),
                 // Another voter may have an intact copy of the open entries.
-                Err(_) => self.raft.resign(host),
+                Err(_) => self.raft.resign("an open entry is damaged", host),
             }
         }
         self.applied != before

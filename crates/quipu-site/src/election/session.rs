@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
+use quipu_store::Term;
 use serde_bytes::Bytes;
 
-use crate::protocol::{Envelope, Message, Now};
+use crate::protocol::{Envelope, Message, Now, SteadyTime};
 use crate::replication::{MAX_SILENCE, Peers};
 
 /// The way to the leader.
@@ -18,7 +19,7 @@ pub(super) struct Route {
     /// The leader, which can be this site, or a relay.
     pub(super) next_hop: NodeName,
     pub(super) is_relayed: bool,
-    pub(super) term: u64,
+    pub(super) term: Term,
 }
 
 /// This site's session.
@@ -41,7 +42,7 @@ impl OwnSession {
         let is_new = self.route != route;
         if is_new {
             // The clock also orders the sessions of different incarnations.
-            *self = Self { route, number: now.wall.max(self.number + 1), sent: 0, is_lost: false };
+            *self = Self { route, number: now.wall.0.max(self.number + 1), sent: 0, is_lost: false };
         }
         is_new
     }
@@ -75,7 +76,7 @@ pub(super) struct Session {
     /// The sequence number of the next envelope, or `None` once the session has ended.
     next: Option<u64>,
     /// The steady clock at the latest envelope.
-    heard: u64,
+    heard: SteadyTime,
 }
 
 /// The meaning of an envelope for its session.
@@ -116,7 +117,7 @@ impl Sessions {
         self.end_where(&|site, session| {
             let has_keepalives = session.via != site;
             !peers.is_reachable(session.via.as_str(), store)
-                || has_keepalives && now.steady.saturating_sub(session.heard) >= MAX_SILENCE
+                || has_keepalives && now.steady.since(session.heard) >= MAX_SILENCE
         })
     }
 

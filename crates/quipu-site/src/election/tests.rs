@@ -2,7 +2,9 @@
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
+use crate::protocol::{SteadyTime, WallTime};
 use crate::testing::{Host, store, task};
+use crate::wal::WalOffset;
 use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
@@ -168,7 +170,7 @@ fn a_message_is_published_only_after_the_commit() {
     let count = |cluster: &Cluster| {
         cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::Publish { .. })).count()
     };
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(0));
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(WalOffset(0)));
     cluster.ask(1, task("PUBLISH news hello"));
     cluster.run(200);
     assert_eq!(count(&cluster), 0);
@@ -181,7 +183,7 @@ fn a_message_is_published_only_after_the_commit() {
 fn a_watch_notices_an_open_proposal_whose_change_was_undone() {
     let mut cluster = Cluster::of_three();
     cluster.decide(0, "SETNX k 1");
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(0));
+    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(WalOffset(0)));
     for line in ["GETSET k 2", "GETSET k 1"] {
         cluster.decide(0, line);
     }
@@ -331,7 +333,7 @@ fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
     let mut cluster = Cluster::of_three();
     let [old, new] = ["a", "b"].map(|letter| letter.repeat(10_000));
     cluster.decide(0, &format!("SETNX page {old}"));
-    let written = |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.end()).sum::<u64>();
+    let written = |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.end().0).sum::<u64>();
     let before = written(&cluster);
     for at in 0..3 {
         assert_eq!(cluster.decide(at, "GET page"), Some(bulk(&old)));
@@ -441,7 +443,7 @@ fn the_time_of_a_witness_runs_without_clock_readings() {
     let mut witness =
         Host::open(store("oslo", 1), Settings { role: Role::Witness, ..Settings::new("oslo") }, 1);
     for millis in [1_000_000, 1_000_500] {
-        witness.set_time(Now { wall: millis, steady: millis });
+        witness.set_time(Now { wall: WallTime(millis), steady: SteadyTime(millis) });
         assert_eq!((witness.store.now(), witness.is_clock_unverified()), (millis, false));
     }
 }

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 
-use crate::protocol::{Hello, Role};
+use crate::protocol::{Hello, Role, SteadyTime};
 use crate::settings::{ON_SHARED_LOG, Settings};
 
 /// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
@@ -38,7 +38,7 @@ pub(crate) struct Founding {
     /// The checksum of the addresses, or 0 if there are none.
     list: u32,
     /// The time until which a cluster may be linking to this site.
-    paused_until: Option<u64>,
+    paused_until: Option<SteadyTime>,
 }
 
 /// The consecutive answers of one incarnation without a cluster.
@@ -46,9 +46,9 @@ pub(crate) struct Founding {
 struct Answers {
     incarnation: ReplicaId,
     /// The arrival of the first answer.
-    first: u64,
+    first: SteadyTime,
     /// The time at which the question for the latest answer was sent.
-    asked: u64,
+    asked: SteadyTime,
 }
 
 impl Founding {
@@ -65,14 +65,14 @@ impl Founding {
     }
 
     /// Notes the hello of any site, even one that is not authenticated yet.
-    pub(crate) const fn note_hello(&mut self, theirs: &Hello, now: u64) {
+    pub(crate) fn note_hello(&mut self, theirs: &Hello, now: SteadyTime) {
         if theirs.cluster != 0 {
             self.paused_until = Some(now + HANDSHAKE);
         }
     }
 
     /// Notes the hello of the authenticated site at `address`, which was dialled at the time `asked`.
-    pub(crate) fn note_answer(&mut self, address: &str, theirs: &Hello, asked: u64, now: u64) {
+    pub(crate) fn note_answer(&mut self, address: &str, theirs: &Hello, asked: SteadyTime, now: SteadyTime) {
         if theirs.role == Role::Witness {
             // A witness has no content that a new cluster could lose.
             self.sites.remove(address);
@@ -85,7 +85,7 @@ impl Founding {
     }
 
     /// Returns true if this site, which has neither a cluster nor a link, must found the cluster now.
-    pub(crate) fn tick(&mut self, me: ReplicaId, now: u64) -> bool {
+    pub(crate) fn tick(&mut self, me: ReplicaId, now: SteadyTime) -> bool {
         self.paused_until = self.paused_until.filter(|until| now < *until);
         let Some(all) = self.sites.values().copied().collect::<Option<Vec<Answers>>>() else { return false };
         let mut incarnations = BTreeSet::new();

@@ -3,6 +3,7 @@
 use quipu_crdt::ReplicaId;
 
 use super::{BETWEEN_ROUNDS, Founding, HANDSHAKE};
+use crate::protocol::SteadyTime;
 use crate::testing::{Host, store};
 use crate::{Hello, Input, Settings};
 
@@ -179,8 +180,8 @@ impl World {
         };
         let process =
             self.processes[dial.from].as_mut().filter(|process| process.incarnation == dial.asker)?;
-        process.founding.note_hello(answer, self.now);
-        process.founding.note_answer(NAMES[dial.to], answer, dial.asked, self.now);
+        process.founding.note_hello(answer, SteadyTime(self.now));
+        process.founding.note_answer(NAMES[dial.to], answer, SteadyTime(dial.asked), SteadyTime(self.now));
         // A link begins only if the other end is still there. Its snapshot can then outlive it.
         let is_there = self.processes[dial.to].as_ref()?.incarnation == answer.incarnation;
         if is_there && answer.cluster != 0 && self.volumes[dial.from] == 0 {
@@ -195,7 +196,9 @@ impl World {
         let Some(process) = self.processes[from].as_mut().filter(|_| self.volumes[from] == 0) else { return };
         if let Some((cluster, _)) = process.snapshot.take_if(|(_, arrives)| *arrives <= self.now) {
             self.volumes[from] = cluster;
-        } else if process.snapshot.is_none() && process.founding.tick(process.incarnation, self.now) {
+        } else if process.snapshot.is_none()
+            && process.founding.tick(process.incarnation, SteadyTime(self.now))
+        {
             assert!(!exists, "a second cluster with seed {}", self.random.get_seed());
             self.founded += 1;
             self.volumes[from] = self.founded;

@@ -13,7 +13,7 @@ use quipu_crdt::{NodeName, VersionVector, wire};
 use quipu_store::{Store, give_stock, own_stocks, stock_of};
 use serde_bytes::Bytes;
 
-use crate::protocol::{EXTENDED_MESSAGES, Message, Task};
+use crate::protocol::{EXTENDED_MESSAGES, Message, SteadyTime, Task};
 use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peer, Peers};
 
@@ -52,7 +52,7 @@ pub(crate) struct Buyers {
 struct Round {
     demand: Demand,
     /// The time of the request.
-    since: u64,
+    since: SteadyTime,
     /// The ticket of the newest buyer at that time.
     newest: u64,
     asked: BTreeMap<NodeName, Grant>,
@@ -81,8 +81,8 @@ impl Escrow {
     }
 
     /// Forgets a stock without buyers, unless it has sold much.
-    pub(super) fn expire(&mut self, stock: &[u8], now: u64) {
-        if self.rounds.get(stock).is_some_and(|round| now - round.since >= BUSY) {
+    pub(super) fn expire(&mut self, stock: &[u8], now: SteadyTime) {
+        if self.rounds.get(stock).is_some_and(|round| now.since(round.since) >= BUSY) {
             self.rounds.remove(stock);
         }
     }
@@ -107,7 +107,7 @@ impl Escrow {
         if wanted > 0 {
             self.last += 1;
             let needed = (wanted - stock.here).max(0);
-            let is_busy = round.demand.number > 0 && cx.now.steady - round.since < BUSY;
+            let is_busy = round.demand.number > 0 && cx.now.steady.since(round.since) < BUSY;
             let more = if is_busy { round.demand.more.saturating_mul(2).max(needed) } else { 0 };
             let asked = peers.reading(EXTENDED_MESSAGES).map(|site| (site, Grant::Unsent)).collect();
             let demand = Demand { number: self.last, needed, more };
@@ -148,7 +148,7 @@ impl Round {
     /// Returns true if all linked sites have answered, or their time is over.
     fn is_over(&self, peers: &Peers, cx: &Cx<'_>) -> bool {
         let has_ended = |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
-        cx.now.steady - self.since >= MAX_SILENCE || self.asked.keys().all(has_ended)
+        cx.now.steady.since(self.since) >= MAX_SILENCE || self.asked.keys().all(has_ended)
     }
 
     /// Returns true if this site knows what another one has kept.

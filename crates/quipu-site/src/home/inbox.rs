@@ -10,8 +10,9 @@ use serde_bytes::ByteBuf;
 use super::ReplyTo;
 use super::previews::PreviewDigests;
 use super::scripts::LinkScripts;
-use crate::protocol::Task;
+use crate::protocol::{SteadyTime, Task};
 use crate::replication::MAX_SILENCE;
+use crate::wal::WalOffset;
 
 /// The time without a heartbeat after which a site may have given up its requests, in milliseconds.
 const STALL: u64 = MAX_SILENCE * 3 / 4;
@@ -33,14 +34,14 @@ pub(super) struct Inbox {
     /// The keys of the requests that belonged to another home, by serial number, until they have a result.
     skipped: BTreeMap<u64, ByteBuf>,
     /// The time of the latest heartbeat on the present link, and the time before which no request runs.
-    heard: Option<u64>,
-    paused_until: u64,
+    heard: Option<SteadyTime>,
+    paused_until: SteadyTime,
     /// The scripts that have arrived over the present link.
     pub(super) scripts: LinkScripts,
     /// The size of the results that are not in the WAL yet.
     uncommitted: usize,
     /// The size of the results in the WAL, by the position after them.
-    committed: VecDeque<(u64, usize)>,
+    committed: VecDeque<(WalOffset, usize)>,
     /// The sum of both.
     unconfirmed: usize,
 }
@@ -50,7 +51,7 @@ pub(super) struct ReceivedRequest {
     /// The changes that the asking site had.
     pub(super) version: Arc<VersionVector>,
     /// The position before which it had this site's WAL.
-    pub(super) known: u64,
+    pub(super) known: WalOffset,
     pub(super) to: ReplyTo,
     pub(super) task: Task,
     pub(super) previews: PreviewDigests,
@@ -86,8 +87,8 @@ impl Inbox {
         }
     }
 
-    pub(super) fn note_heartbeat(&mut self, now: u64) {
-        if self.heard.replace(now).is_some_and(|earlier| now.saturating_sub(earlier) >= STALL) {
+    pub(super) fn note_heartbeat(&mut self, now: SteadyTime) {
+        if self.heard.replace(now).is_some_and(|earlier| now.since(earlier) >= STALL) {
             self.paused_until = now + PAUSE_AFTER_STALL;
         }
     }
@@ -99,7 +100,7 @@ impl Inbox {
     }
 
     /// Takes the oldest request, if the store has its version, and no cancellation is expected.
-    pub(super) fn pop(&mut self, store: &Store, now: u64) -> Option<ReceivedRequest> {
+    pub(super) fn pop(&mut self, store: &Store, now: SteadyTime) -> Option<ReceivedRequest> {
         if now < self.paused_until {
             return None;
         }
@@ -146,14 +147,14 @@ impl Inbox {
     }
 
     /// Notes that all results are in the WAL before this position.
-    pub(super) fn note_commit(&mut self, end: u64) {
+    pub(super) fn note_commit(&mut self, end: WalOffset) {
         if self.has_uncommitted() {
             self.committed.push_back((end, std::mem::take(&mut self.uncommitted)));
         }
     }
 
     /// Returns the size of the results that a site with the WAL before `known` has not confirmed.
-    pub(super) fn unconfirmed(&mut self, known: u64) -> usize {
+    pub(super) fn unconfirmed(&mut self, known: WalOffset) -> usize {
         while let Some((_, bytes)) = self.committed.pop_front_if(|(end, _)| *end <= known) {
             self.unconfirmed -= bytes;
         }

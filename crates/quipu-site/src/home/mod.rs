@@ -48,6 +48,7 @@ use quipu_store::{ELECTED, FORMAT, Store};
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peer, Peers};
+use crate::wal::WalOffset;
 use blocked::{Blocked, BlockedClient};
 use escrow::Escrow;
 use executor::{Executor, TaskScope, error, is_null, load_watched};
@@ -175,7 +176,7 @@ impl Homes {
             return;
         }
         if self.decides(cx) && !cx.replica.is_loading() {
-            cx.store.set_time(cx.now.wall);
+            cx.store.set_time(cx.now.wall.0);
             self.decide_own(peers, cx);
         }
         self.requests.time_out(&mut self.blocked, peers, cx);
@@ -237,7 +238,7 @@ impl Homes {
             self.forget_received(name, store);
         }
         let version = Arc::new(version);
-        let known = peers.get_linked(name).map_or(u64::MAX, Peer::known);
+        let known = peers.get_linked(name).map_or(WalOffset::MAX, Peer::known);
         let inbox = self.inboxes.entry(name).or_default();
         for (number, task) in requests {
             let to = ReplyTo { incarnation, number, before };
@@ -290,7 +291,7 @@ impl Homes {
         self.follow_moves(cx);
         let has_work = cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
         if has_work && !cx.replica.is_loading() {
-            cx.store.set_time(cx.now.wall);
+            cx.store.set_time(cx.now.wall.0);
             if cx.source.is_none() {
                 // Other sites take the changes before a result for those of its request.
                 self.commit_results(cx);
@@ -496,8 +497,13 @@ impl Homes {
         }
         if is_remote && self.is_congested(to.incarnation.node, peers, cx) {
             // The task is a received request again, and runs once its site is no longer congested.
-            let request =
-                ReceivedRequest { version: Arc::default(), known: 0, to, task, previews: Vec::new() };
+            let request = ReceivedRequest {
+                version: Arc::default(),
+                known: WalOffset::ZERO,
+                to,
+                task,
+                previews: Vec::new(),
+            };
             return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
         let reply = self.run_for(to, &task, peers, cx);
@@ -507,7 +513,11 @@ impl Homes {
     /// Returns true if a site has to confirm results before it gets more.
     fn is_congested(&mut self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
         // The results in a draft's earlier frames count towards its leader's limit on open entries.
-        let known = if cx.source.is_some() { u64::MAX } else { peers.get(name).map_or(0, Peer::known) };
+        let known = if cx.source.is_some() {
+            WalOffset::MAX
+        } else {
+            peers.get(name).map_or(WalOffset::ZERO, Peer::known)
+        };
         self.inboxes.get_mut(&name).is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
     }
 }

@@ -14,6 +14,7 @@ use crate::protocol::{MAX_CLOCK_SKEW, Task};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use crate::wal;
+use crate::wal::WalOffset;
 
 /// Time after a start within which an elected home can still commit earlier requests, in milliseconds.
 const OPEN_FOR: u64 = 10_000 + MAX_CLOCK_SKEW;
@@ -24,7 +25,7 @@ pub(crate) struct Orphans {
     /// The tasks by home, and by incarnation and serial number.
     requests: BTreeMap<String, BTreeMap<(ReplicaId, u64), Task>>,
     /// The position in the WAL up to which results were looked for.
-    position: u64,
+    position: WalOffset,
 }
 
 impl Orphans {
@@ -40,7 +41,7 @@ impl Orphans {
     }
 
     /// Decodes saved requests, whose results can come after this WAL position. Returns false if damaged.
-    pub(crate) fn adopt(&mut self, bytes: &[u8], position: u64) -> bool {
+    pub(crate) fn adopt(&mut self, bytes: &[u8], position: WalOffset) -> bool {
         let [..=FORMAT, bytes @ ..] = bytes else { return false };
         postcard::from_bytes(bytes).map(|requests| *self = Self { requests, position }).is_ok()
     }

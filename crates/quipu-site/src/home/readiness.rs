@@ -14,7 +14,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Forced, Store};
 
 use super::routing::{self, CommandCall, Place, SEVERAL};
-use crate::protocol::{MAX_CLOCK_SKEW, Now};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
 use crate::replica::{Replica, members};
 use crate::replication::{Heartbeat, Peer, Peers};
 
@@ -37,7 +37,7 @@ pub(crate) struct Readiness {
     /// True if an operator has decided not to wait for sites without a link.
     is_forced: bool,
     /// The time of the first tick.
-    begun: Option<u64>,
+    begun: Option<SteadyTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
     /// Whether the site was loading, and its shared log open, at the latest check.
@@ -47,7 +47,7 @@ pub(crate) struct Readiness {
     /// True while the site's clock stands still, because that of the previous home was behind.
     follows: bool,
     /// The time at which the clock can catch up by a millisecond.
-    next_millisecond: u64,
+    next_millisecond: SteadyTime,
 }
 
 /// The state of a home, as one site sees it.
@@ -91,7 +91,7 @@ impl Handover {
         let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
         let lag = match leader.and_then(|leader| store.homes.lag_at_move_from(&prefix, leader)) {
             Some(lag) => lag,
-            None if is_recent => now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW),
+            None if is_recent => now.wall.since(WallTime(time)).min(MAX_CLOCK_SKEW),
             None => 0,
         };
         Some(Self { prefix, time, lag })
@@ -162,7 +162,7 @@ impl Readiness {
         if let Some(forced) = store.homes.take_forced() {
             self.await_linked(forced, sources.peers);
         }
-        let waited = now.steady.saturating_sub(*self.begun.get_or_insert(now.steady));
+        let waited = now.steady.since(*self.begun.get_or_insert(now.steady));
         self.checked = (sources.replica.is_loading(), sources.is_shared_log_open);
         if self.is_ready || sources.replica.is_loading() {
             return;
@@ -202,7 +202,7 @@ impl Readiness {
             self.follows = true;
             handover.confirm(store);
         }
-        self.follows = self.follows && store.now() > now.wall.saturating_sub(store.lag());
+        self.follows = self.follows && store.now() > now.wall.before(store.lag()).0;
     }
 
     /// Lets a clock that follows that of an earlier home catch up, as slowly as clocks are usually corrected.
@@ -221,7 +221,7 @@ impl Readiness {
             return None;
         }
         // The store's clock may still be ahead of that of the previous home.
-        let time = store.now().min(now.wall.saturating_sub(store.lag()));
+        let time = store.now().min(now.wall.before(store.lag()).0);
         let linked =
             members::others(store).into_iter().filter_map(|name| Some((name, peers.get_linked(name)?)));
         let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));

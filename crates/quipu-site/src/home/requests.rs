@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId, wire};
-use quipu_store::{ELECTED, Store};
+use quipu_store::{ELECTED, PREVIEWS, Store};
 use serde_bytes::Bytes;
 
 use super::blocked::Blocked;
@@ -14,7 +14,7 @@ use super::previews::Previews;
 use super::routing::home_of;
 use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
-use crate::protocol::{Effect, Message, Now, Outcome, Task};
+use crate::protocol::{Effect, Message, Now, Outcome, SteadyTime, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peers, max_silence};
 
@@ -72,15 +72,15 @@ struct Request {
     task: Arc<Task>,
     /// The size of the task, in bytes.
     size: usize,
-    since: u64,
+    since: SteadyTime,
     /// The latest time at which the home was there.
-    present: u64,
+    present: SteadyTime,
     /// The site in whose outbox the request is.
     home: NodeName,
     /// The number by which homes know the request, once it was sent.
     serial: Option<u64>,
     /// The time at which it is sent again.
-    repeat: u64,
+    repeat: SteadyTime,
     /// True if the client waits for an element. It does not give up.
     waits: bool,
     /// `None` while the home shall execute the request.
@@ -134,7 +134,7 @@ impl Requests {
             present: now.steady,
             home: store.id().node,
             serial: None,
-            repeat: 0,
+            repeat: SteadyTime::ZERO,
             waits: task.waits().is_some(),
             withdrawal: None,
             previews: Previews::default(),
@@ -220,7 +220,7 @@ impl Requests {
         let mut message =
             Message::Requests { incarnation, version, before: self.before(), requests }.encode();
         if home.as_str() == ELECTED && !previews.is_empty() {
-            // Earlier releases ignore the bytes behind a message.
+            // Existing kinds of messages never change, so the digests follow this one.
             message.extend(postcard::to_extend(&previews, Vec::new()).unwrap_or_default());
         }
         cx.out.push(Effect::Send(home, message.into()));
@@ -271,7 +271,8 @@ impl Requests {
         for number in self.timed.iter().copied().collect::<Vec<_>>() {
             let Some(request) = self.open.get_mut(&number) else { continue };
             let silence = peers.silence_of(request.home.as_str(), cx.store);
-            request.present = request.present.max(silence.map_or(0, |silence| now.saturating_sub(silence)));
+            request.present =
+                request.present.max(silence.map_or(SteadyTime::ZERO, |silence| now.before(silence)));
             if let Some((_, time)) = self
                 .outboxes
                 .get(&request.home)
@@ -281,7 +282,9 @@ impl Requests {
                 // The home works through a pipeline.
                 request.since = request.since.max(time);
             }
-            if now - request.present >= max_silence(request.home.as_str()) || now - request.since >= TIMEOUT {
+            if now.since(request.present) >= max_silence(request.home.as_str())
+                || now.since(request.since) >= TIMEOUT
+            {
                 let outcome =
                     request.serial.map_or(Outcome::Refused(request.home.to_string()), |_| Outcome::Unknown);
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
@@ -339,7 +342,7 @@ impl Requests {
         outbox.scripts.prepare(&mut task, format, cx.store, |script| {
             cx.out.push(Effect::Send(home, script.encode().into()));
         });
-        if request.serial.is_none() && home.as_str() == ELECTED {
+        if request.serial.is_none() && home.as_str() == ELECTED && cx.store.format() >= PREVIEWS {
             request.previews = Previews::of(&task, cx.store, MAX_PREVIEWS.saturating_sub(self.preview_bytes));
             self.preview_bytes += request.previews.bytes();
         }
@@ -389,10 +392,10 @@ struct RequestQueue {
     /// The requests to send at once, oldest first.
     unsent: BTreeSet<u64>,
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
-    repeats: [BTreeSet<(u64, u64)>; 2],
-    next_repeat: u64,
+    repeats: [BTreeSet<(SteadyTime, u64)>; 2],
+    next_repeat: SteadyTime,
     /// The number and the time of the latest result that the home had no reason to delay.
-    answered: (u64, u64),
+    answered: (u64, SteadyTime),
     /// The scripts that the home has received over the present link.
     scripts: LinkScripts,
     /// The incarnation that has last sent requests to this home.
@@ -401,7 +404,7 @@ struct RequestQueue {
 
 impl RequestQueue {
     /// Removes a request that would be sent again at the time `repeat`.
-    fn remove(&mut self, number: u64, repeat: u64) {
+    fn remove(&mut self, number: u64, repeat: SteadyTime) {
         self.unsent.remove(&number);
         for repeats in &mut self.repeats {
             repeats.remove(&(repeat, number));
@@ -409,14 +412,14 @@ impl RequestQueue {
     }
 
     /// Notes that a request of this size was sent, and returns the time at which it is sent again.
-    fn note_sent(&mut self, number: u64, size: usize, waits: bool, now: u64) -> u64 {
+    fn note_sent(&mut self, number: u64, size: usize, waits: bool, now: SteadyTime) -> SteadyTime {
         let repeat = now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
         self.repeats[usize::from(waits)].insert((repeat, number));
         repeat
     }
 
     /// Repeats some due requests. Returns true if this incarnation has to send a message now.
-    fn prepare(&mut self, incarnation: ReplicaId, now: u64) -> bool {
+    fn prepare(&mut self, incarnation: ReplicaId, now: SteadyTime) -> bool {
         if now >= self.next_repeat {
             self.next_repeat = now + REPEAT_INTERVAL;
             for (repeats, max) in self.repeats.iter_mut().zip(MAX_REPEATS) {

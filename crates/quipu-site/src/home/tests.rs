@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use quipu_store::{FORMAT, Reply};
 
 use super::executor::decode;
+use crate::protocol::{SteadyTime, WallTime};
 use crate::testing::{Host, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
-const NOW: Now = Now { wall: 10_000, steady: 10_000 };
+const NOW: Now = Now { wall: WallTime(10_000), steady: SteadyTime(10_000) };
 const PARIS: usize = 0;
 const TOKYO: usize = 1;
 
@@ -177,7 +178,7 @@ fn a_cancelled_request_never_runs() {
 #[test]
 fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     let [mut paris, mut tokyo] = linked();
-    tokyo.at(NOW.wall).store.set_home(b"", "tokyo", true);
+    tokyo.at(NOW.wall.0).store.set_home(b"", "tokyo", true);
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.call("INCR n");
     for number in 1..3 {

@@ -12,9 +12,9 @@ use std::collections::VecDeque;
 use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::{Frame, Mode, Store, affects, draft};
 
-use crate::protocol::{Now, Task};
+use crate::protocol::{Now, SteadyTime, Task};
 use crate::replica::{Cx, version_up_to};
-use crate::wal::Entry;
+use crate::wal::{Entry, WalOffset};
 
 /// The first format whose releases know [`BY_VERSION`]. Earlier ones take it for the digest of other content.
 const FORMAT_BY_VERSION: u8 = 6;
@@ -42,12 +42,12 @@ const MAX_POSITIONS: usize = 128;
 /// Recent WAL ends, newest first. A heartbeat can overtake a request, which then needs confirmed frames.
 #[derive(Default)]
 pub(super) struct Positions {
-    ends: VecDeque<u64>,
-    next: u64,
+    ends: VecDeque<WalOffset>,
+    next: SteadyTime,
 }
 
 impl Positions {
-    pub(super) fn note(&mut self, end: u64, now: Now) {
+    pub(super) fn note(&mut self, end: WalOffset, now: Now) {
         if now.steady >= self.next && self.ends.front() != Some(&end) {
             self.next = now.steady + POSITION_INTERVAL;
             self.ends.truncate(MAX_POSITIONS - 1);
@@ -57,7 +57,7 @@ impl Positions {
 
     /// Searches the changes of the watched keys that a site lacked. It had `version`, and had confirmed the WAL
     /// before `known`.
-    pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: u64, cx: &mut Cx<'_>) {
+    pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: WalOffset, cx: &mut Cx<'_>) {
         let names: Vec<&[u8]> = versioned_keys(task).collect();
         let has_large = keys_with(task, BY_VERSION).next().is_some();
         let is_exact = has_large || names.iter().any(|name| cx.store.homes.mode_of(name) == Mode::Strong);
@@ -70,7 +70,7 @@ impl Positions {
     }
 
     /// Returns `known` and earlier positions, at distances that double.
-    fn back_from(&self, known: u64) -> impl Iterator<Item = u64> {
+    fn back_from(&self, known: WalOffset) -> impl Iterator<Item = WalOffset> {
         let earlier = (1_usize..).zip(self.ends.iter().filter(move |end| **end < known));
         let earlier = earlier.filter(|(count, _)| count.is_power_of_two()).map(|(_, end)| *end);
         std::iter::once(known).chain(earlier).chain(self.ends.back().copied())
@@ -131,7 +131,7 @@ enum SearchResult {
 fn search(
     names: &[&[u8]],
     version: &VersionVector,
-    start: u64,
+    start: WalOffset,
     limit: usize,
     cx: &mut Cx<'_>,
 ) -> Option<SearchResult> {

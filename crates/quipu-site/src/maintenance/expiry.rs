@@ -33,7 +33,7 @@ pub(crate) fn expire(
     let decided = ChainReport::of(store).map_or(u64::MAX, |report| report.time);
     let mut count = store.expire(
         0,
-        hidden.unwrap_or(now.wall).min(decided),
+        hidden.unwrap_or(now.wall.0).min(decided),
         &peers.known_by_all(&others, store),
         MAX_EXPIRED,
     );

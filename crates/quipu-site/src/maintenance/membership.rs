@@ -3,7 +3,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::OLDEST;
 
-use crate::protocol::Effect;
+use crate::protocol::{Effect, SteadyTime};
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
@@ -18,7 +18,7 @@ pub(crate) struct Membership {
     /// The sites that may be unable to read the newest format.
     outdated: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
-    next_dial: u64,
+    next_dial: SteadyTime,
     /// True once the modes of the settings are set. Later changes by operators stay until the next start.
     has_set_modes: bool,
 }
@@ -60,7 +60,7 @@ impl Membership {
 
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.
     pub(crate) const fn dial_soon(&mut self) {
-        self.next_dial = 0;
+        self.next_dial = SteadyTime::ZERO;
     }
 
     pub(crate) fn others(&self) -> &[NodeName] {

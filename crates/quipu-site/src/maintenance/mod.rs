@@ -13,11 +13,12 @@ use quipu_crdt::{NodeName, VersionVector};
 use crate::protocol::Effect;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
+use crate::wal::WalOffset;
 pub(crate) use membership::Membership;
 pub(crate) use values::ValueRequests;
 
 /// Releases the WAL before the position `limit`, as far as no other member needs it.
-pub(crate) fn trim_wal(limit: u64, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
+pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
     let mut on_links = others.to_vec();
     if cx.replica.uses_shared_log() {
         // The shared log keeps frames for the members that use it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_bytes::Bytes;
 
-use crate::protocol::Message;
+use crate::protocol::{Message, SteadyTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -28,10 +28,10 @@ pub(crate) struct ValueRequests(BTreeMap<Vec<u8>, Asked>);
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
-    since: u64,
-    next: u64,
+    since: SteadyTime,
+    next: SteadyTime,
     /// The time since which all members could have answered.
-    complete: u64,
+    complete: SteadyTime,
 }
 
 impl ValueRequests {
@@ -55,10 +55,14 @@ impl ValueRequests {
             members.filter(|all| all.iter().all(|name| *name == cx.name() || peers.is_linked(*name)));
         let mut count = 0;
         for (key, author) in missing {
-            let asked = self.0.entry(key.clone()).or_insert(Asked { since: now, next: 0, complete: now });
+            let asked = self.0.entry(key.clone()).or_insert(Asked {
+                since: now,
+                next: SteadyTime::ZERO,
+                complete: now,
+            });
             match &members {
                 None => asked.complete = now,
-                Some(members) if now - asked.complete >= LOST => {
+                Some(members) if now.since(asked.complete) >= LOST => {
                     // One site settles the value for all: the author's, or the first if that was forgotten.
                     let judge = if members.contains(&author) { Some(&author) } else { members.first() };
                     if judge == Some(&cx.name()) {
@@ -72,7 +76,7 @@ impl ValueRequests {
             }
             count += 1;
             asked.next = now + AGAIN;
-            let is_late = now - asked.since >= AUTHOR_ONLY;
+            let is_late = now.since(asked.since) >= AUTHOR_ONLY;
             let linked =
                 peers.linked_names().filter(|name| *name == author || is_late || !peers.is_linked(author));
             // Usually the author of the other change lacks the value as well, and asks first.

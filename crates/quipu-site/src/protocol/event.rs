@@ -6,6 +6,7 @@ use quipu_crdt::NodeName;
 use quipu_store::{FrameError, Rope};
 
 use super::topic::TopicKind;
+use crate::wal::WalOffset;
 
 /// An event.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +24,7 @@ pub enum Input<'a> {
     /// The disk can take a further part of the snapshot that is [being saved](crate::Site::is_snapshotting).
     SnapshotRoom,
     /// The snapshot up to this position is durable and has this size, or could not be written.
-    SnapshotSaved(u64, Option<u64>),
+    SnapshotSaved(WalOffset, Option<u64>),
     /// More memory is used than allowed, or no longer.
     Full(bool),
     /// The engine of the shared log has answered, or there may be frames for it.
@@ -45,7 +46,7 @@ pub enum Effect {
     /// Save a part of a snapshot.
     Snapshot(SnapshotStep),
     /// Every member has the WAL before this position, and a snapshot covers it.
-    DropWalBefore(u64),
+    DropWalBefore(WalOffset),
     /// Some site has confirmed more of the WAL.
     Confirmed,
     /// Publish the message of a forwarded command at all sites.

@@ -11,6 +11,8 @@ use super::raft::RaftMessage;
 use super::task::Task;
 use super::time::Reading;
 use super::topic::TopicKind;
+use crate::protocol::SteadyTime;
+use crate::wal::WalOffset;
 
 /// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
 pub(crate) const EXTENDED_MESSAGES: u8 = 5;
@@ -31,9 +33,9 @@ pub enum Message<'a> {
         /// The wall clock, up to which the site has hidden expired keys.
         time: u64,
         /// The steady clock.
-        sent: u64,
+        sent: SteadyTime,
         /// `sent` of the latest heartbeat that the site has received from the other end.
-        arrived: u64,
+        arrived: SteadyTime,
     },
     /// A frame of the WAL.
     Frame(&'a Bytes),
@@ -116,9 +118,9 @@ pub enum Message<'a> {
     },
     /// A client of the other site waits until this one has on disk what it has confirmed. The number is the
     /// position of that in the other site's WAL. Since format 6.
-    SyncRequest(u64),
+    SyncRequest(WalOffset),
     /// The other site has done the fsync for the [request](Self::SyncRequest) with this number. Since format 6.
-    Synced(u64),
+    Synced(WalOffset),
     /// Replaces [`Message::Subscribers`] since format 6. It precedes the requests that were made after it.
     Subscriptions {
         /// The topics whose number of subscribers at the other site has changed, each with that number.
@@ -179,7 +181,7 @@ pub struct Envelope<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
     /// The steady clock, as in the heartbeat.
-    pub(crate) sent: u64,
+    pub(crate) sent: SteadyTime,
     /// True if no member can supply what the site lacks.
     pub(crate) needs_merge: bool,
     /// True from the beginning of a merge until its result is saved.
@@ -382,7 +384,13 @@ mod tests {
     #[test]
     fn the_first_byte_shows_the_kind_of_a_message() {
         let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
-        let heartbeat = Message::Heartbeat { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 };
+        let heartbeat = Message::Heartbeat {
+            incarnation,
+            version: bytes,
+            time: 0,
+            sent: SteadyTime::ZERO,
+            arrived: SteadyTime::ZERO,
+        };
         let requests = Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() };
         for (message, class) in [
             (heartbeat, Class::Heartbeat),

@@ -24,5 +24,5 @@ pub use raft::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub(crate) use task::arg_slices;
 pub use task::{Task, begins_batch};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
-pub use time::{Now, Reading};
+pub use time::{Now, Reading, SteadyTime, WallTime};
 pub use topic::{Publication, TopicKind};

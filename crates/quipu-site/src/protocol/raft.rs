@@ -1,8 +1,10 @@
 //! The messages with which sites elect a leader, and commit its entries. Since format 6.
 
-use quipu_store::{Position, Voter};
+use quipu_store::{Position, Term, Voter};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
+
+use crate::protocol::WallTime;
 
 /// A message of the consensus protocol. New kinds are added at the end, because the position is their number.
 ///
@@ -16,7 +18,7 @@ pub enum RaftMessage<'a> {
     /// The answer to an [`Append`] without entries, if earlier entries were lost. The leader sends them again.
     Reject {
         /// The term of the rejected message.
-        term: u64,
+        term: Term,
         /// The round of the rejected message.
         round: u64,
         /// The end of the sender's log.
@@ -31,10 +33,10 @@ pub enum RaftMessage<'a> {
         /// The ballot of the request.
         ballot: Ballot,
         /// A lower bound of the clock of the leader that made the candidate's last entry.
-        clock: Option<u64>,
+        clock: Option<WallTime>,
     },
     /// The leader of this term transfers its leadership: the receiver starts an election without a pre-vote.
-    TimeoutNow(u64),
+    TimeoutNow(Term),
     /// The leader has its log on disk up to this position. A witness stores the position instead of the entries.
     Witness(Position),
 }
@@ -50,9 +52,9 @@ impl RaftMessage<'_> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RaftHeartbeat {
     pub(crate) sender: Voter,
-    pub(crate) term: u64,
+    pub(crate) term: Term,
     /// The chain's clock, if the sender is the leader of the term.
-    pub(crate) leader_clock: Option<u64>,
+    pub(crate) leader_clock: Option<WallTime>,
     /// The latest entry that the sender accepted in that entry's own term, and has on disk.
     pub(crate) acknowledged: Position,
     /// The latest entry that the sender has applied, which is therefore committed.
@@ -69,7 +71,7 @@ pub struct RaftHeartbeat {
 /// Consecutive entries of the leader's log. Without entries, it asks whether `previous` has arrived.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Append<'a> {
-    pub(crate) term: u64,
+    pub(crate) term: Term,
     /// The number of rejections that the leader has acted on. Each one makes those of earlier rounds obsolete.
     pub(crate) round: u64,
     /// The latest entry that the leader has applied. Entries up to it arrive as ordinary frames.
@@ -84,7 +86,7 @@ pub struct Append<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct AppendedEntry<'a> {
     pub(crate) position: Position,
-    pub(crate) time: u64,
+    pub(crate) time: WallTime,
     pub(crate) voters: Option<Vec<Voter>>,
     #[serde(borrow)]
     pub(crate) frame: &'a Bytes,
@@ -96,7 +98,7 @@ pub struct Ballot {
     /// The site that wants to lead.
     pub candidate: Voter,
     /// The term that the candidate wants to lead.
-    pub term: u64,
+    pub term: Term,
     /// The end of the candidate's log. A vote repeats it, because a power cut can shorten that log.
     pub last: Position,
     /// True if the candidate only asks whether it could win. That changes no term and no vote.

@@ -1,29 +1,94 @@
 //! The time of a site, and what it tells other sites about its clocks.
 
+use std::ops::{Add, AddAssign};
+
 use serde::{Deserialize, Serialize};
 
 /// Largest difference between the clocks of two sites that both use, in milliseconds.
 pub(crate) const MAX_CLOCK_SKEW: u64 = 10_000;
 
-/// Both clocks, in milliseconds.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Now {
-    /// The time since 1970. It can jump.
-    pub wall: u64,
-    /// The time since any moment before the start. It never goes back.
-    pub steady: u64,
+/// Defines a point in time on one clock. Durations are plain milliseconds.
+macro_rules! time {
+    ($(#[$doc:meta])* $name:ident) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(transparent)]
+        pub struct $name(pub u64);
+
+        impl $name {
+            /// A time before all others.
+            pub const ZERO: Self = Self(0);
+
+            /// A time that is never reached.
+            pub const MAX: Self = Self(u64::MAX);
+
+            /// Returns the milliseconds since an earlier time, or 0 if that is later.
+            #[inline]
+            pub const fn since(self, earlier: Self) -> u64 {
+                self.0.saturating_sub(earlier.0)
+            }
+
+            /// Returns the time that is some milliseconds earlier.
+            #[inline]
+            pub const fn before(self, millis: u64) -> Self {
+                Self(self.0.saturating_sub(millis))
+            }
+        }
+
+        /// Adds milliseconds. The sum saturates, because a time can come from a peer.
+        impl Add<u64> for $name {
+            type Output = Self;
+
+            #[inline]
+            fn add(self, millis: u64) -> Self {
+                Self(self.0.saturating_add(millis))
+            }
+        }
+
+        impl AddAssign<u64> for $name {
+            fn add_assign(&mut self, millis: u64) {
+                *self = *self + millis;
+            }
+        }
+    };
 }
 
-/// The clocks of a site, for another one. Times are in milliseconds.
+time! {
+    /// A time on a wall clock, in milliseconds since 1970. Such a clock can jump. TTLs end on it.
+    WallTime
+}
+
+time! {
+    /// A time on a monotonic clock, in milliseconds since any moment before the start. Timeouts run on it.
+    ///
+    /// It cannot be mixed with a time on a wall clock:
+    ///
+    /// ```compile_fail,E0308
+    /// let now = quipu_site::Now::default();
+    /// now.steady.since(now.wall);
+    /// ```
+    SteadyTime
+}
+
+/// The readings of both clocks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Now {
+    /// The wall clock.
+    pub wall: WallTime,
+    /// The monotonic clock.
+    pub steady: SteadyTime,
+}
+
+/// The clocks of a site, for another one.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Reading {
     /// The sender's steady clock.
-    pub(crate) sent: u64,
+    pub(crate) sent: SteadyTime,
     /// The least that the receiver's steady clock showed at that moment, or 0 if that is unknown.
-    pub(crate) echo: u64,
+    pub(crate) echo: SteadyTime,
     /// The time that the sender uses, and its host's wall clock.
-    pub(crate) time: u64,
-    pub(crate) host: u64,
+    pub(crate) time: WallTime,
+    pub(crate) host: WallTime,
     pub(crate) has_jumped: bool,
     pub(crate) trust: Trust,
 }

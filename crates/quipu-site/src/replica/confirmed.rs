@@ -4,13 +4,13 @@ use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::Store;
 
 use super::version_up_to;
-use crate::wal::Wal;
+use crate::wal::{Wal, WalOffset};
 
 /// The latest version whose changes survive the end of the process.
 pub(crate) struct Confirmed {
     version: VersionVector,
     /// The end of the WAL at a later version, and that version.
-    next: Option<(u64, VersionVector)>,
+    next: Option<(WalOffset, VersionVector)>,
 }
 
 impl Confirmed {
@@ -60,7 +60,7 @@ mod tests {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
         let me = paris.store.id();
         let other = paris.link_to("tokyo", 1);
-        paris.wal.written = Some(0);
+        paris.wal.written = Some(WalOffset::ZERO);
         paris.learn(write(&mut tokyo.store, "INCR n"));
         let first = tokyo.store.version().of(other);
         let early = reported(&mut paris);

@@ -4,26 +4,28 @@
 //! units of a stock it has sold or transferred, or it would sell them again. For the same reason, it must know
 //! that it has handed its keys to an elected home.
 
-use crate::wal::Wal;
+use crate::wal::{Wal, WalOffset};
 
 /// The positions in the WAL that hold frames back.
 #[derive(Default)]
 pub(crate) struct Holdback {
     /// The end of the WAL after the latest result of a request.
-    results: u64,
+    results: WalOffset,
     /// The end of the WAL after the latest sale or transfer, of units or of keys.
-    escrow: u64,
+    escrow: WalOffset,
     /// True while a start would count the directory as behind. Results may then leave unsynced.
     is_marked: bool,
     has_withheld: bool,
 }
 
 impl Holdback {
-    pub(super) const fn note_results(&mut self, end: u64) {
+    pub(super) const fn note_results(&mut self, end: WalOffset) {
+        assert!(end.0 >= self.results.0, "the WAL has shrunk below a result");
         self.results = end;
     }
 
-    pub(super) const fn note_escrow(&mut self, end: u64) {
+    pub(super) const fn note_escrow(&mut self, end: WalOffset) {
+        assert!(end.0 >= self.escrow.0, "the WAL has shrunk below a sale");
         self.escrow = end;
     }
 
@@ -32,7 +34,7 @@ impl Holdback {
     }
 
     /// Returns the position up to which others may have this site's own frames.
-    pub(super) fn sendable(&mut self, wal: &dyn Wal) -> u64 {
+    pub(super) fn sendable(&mut self, wal: &dyn Wal) -> WalOffset {
         let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
         let escrow = if self.has_unsynced_escrow(wal) { wal.synced() } else { wal.end() };
         self.has_withheld |= results.min(escrow) < wal.end();
@@ -44,11 +46,11 @@ impl Holdback {
     }
 
     pub(crate) fn has_unwritten_results(&self, wal: &dyn Wal) -> bool {
-        self.results > 0 && self.results > wal.durable() && !self.is_marked
+        self.results > WalOffset::ZERO && self.results > wal.durable() && !self.is_marked
     }
 
     pub(crate) fn has_unsynced_escrow(&self, wal: &dyn Wal) -> bool {
-        self.escrow > 0 && self.escrow > wal.synced()
+        self.escrow > WalOffset::ZERO && self.escrow > wal.synced()
     }
 
     /// Returns true if all frames may be sent although the WAL cannot be written.

@@ -18,11 +18,12 @@ use std::ops::RangeBounds;
 
 use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
 use quipu_store::{Frame, FrameError, Rope, Store};
+use tracing::debug;
 
 use crate::clock::Clock;
-use crate::protocol::{Effect, Message, Now, Role};
+use crate::protocol::{Effect, Message, Now, Role, SteadyTime};
 use crate::settings::{ON_SHARED_LOG, Settings};
-use crate::wal::{self, Wal};
+use crate::wal::{self, Wal, WalOffset};
 pub use causal_buffer::CausalBuffer;
 use confirmed::Confirmed;
 use holdback::Holdback;
@@ -53,7 +54,7 @@ pub(crate) struct Replica {
     /// The version that the content must reach after a snapshot has replaced it.
     target: Option<VersionVector>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
-    next_request: u64,
+    next_request: SteadyTime,
 }
 
 impl Replica {
@@ -69,7 +70,7 @@ impl Replica {
             only_reads: settings.address == ON_SHARED_LOG,
             refusal: None,
             target: None,
-            next_request: 0,
+            next_request: SteadyTime::ZERO,
             settings,
         };
         // The first tick knows more.
@@ -227,7 +228,7 @@ impl Cx<'_> {
     }
 
     /// Returns the position of the WAL up to which others may have this site's own frames.
-    pub(crate) fn sendable(&mut self) -> u64 {
+    pub(crate) fn sendable(&mut self) -> WalOffset {
         self.replica.holdback.sendable(self.wal)
     }
 
@@ -258,7 +259,7 @@ impl Cx<'_> {
 
     /// Applies a flush that has been stuck since the start, if this is the first tick.
     pub(crate) fn free_stuck_at_start(&mut self) {
-        if self.replica.next_request == 0 {
+        if self.replica.next_request == SteadyTime::ZERO {
             self.free_stuck();
             self.replica.next_request = self.now.steady;
         }
@@ -274,12 +275,13 @@ impl Cx<'_> {
         self.commit();
         let mut buffer = CausalBuffer::default();
         // The WAL holds only valid frames.
-        wal::scan(self.wal, 0, |frame| _ = buffer.replay(store, frame.bytes.clone()));
+        wal::scan(self.wal, WalOffset::ZERO, |frame| _ = buffer.replay(store, frame.bytes.clone()));
         buffer
     }
 
     /// Replaces the store. Clients are refused until its content has reached the version `target`.
     pub(crate) fn replace_store(&mut self, mut store: Store, buffer: CausalBuffer, target: VersionVector) {
+        debug!(incarnation = %store.id(), "a snapshot replaces the content");
         store.take_place_of(self.store);
         *self.store = store;
         self.replica.buffer = buffer;
@@ -297,7 +299,9 @@ impl Cx<'_> {
         while let Some(flush) = self.replica.buffer.stuck() {
             let is_unseen = self.store.is_unseen(&flush.bytes);
             let mut unseen = Vec::new();
-            wal::scan(self.wal, 0, |frame| unseen.extend(is_unseen(frame).then(|| frame.clone())));
+            wal::scan(self.wal, WalOffset::ZERO, |frame| {
+                unseen.extend(is_unseen(frame).then(|| frame.clone()))
+            });
             drop(is_unseen);
             let learned = self.replica.buffer.free(self.store, unseen);
             if learned.is_empty() {
@@ -309,6 +313,9 @@ impl Cx<'_> {
 
     fn append(&mut self, frames: Vec<Frame>) {
         for frame in frames {
+            // A start replays the WAL, and peers are sent it in order, so it must have only applied frames.
+            let last = (frame.incarnation, frame.last);
+            assert!(self.store.knows_change(last), "{last:?} is logged, but not applied");
             self.wal.append(frame, self.now.steady);
         }
     }

@@ -5,7 +5,7 @@ use quipu_store::Store;
 
 use super::{Replica, members};
 use crate::clock::{Clock, ClockState, Due};
-use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, WallTime};
 
 /// The consequences of a decision about the time for the higher layers.
 #[derive(Default)]
@@ -20,7 +20,7 @@ impl Replica {
     #[cold]
     pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
         let voters = self.voters(members::others(store).len());
-        self.clock.start(now, voters, store.latest_write(), self.is_new());
+        self.clock.start(now, voters, WallTime(store.latest_write()), self.is_new());
     }
 
     #[inline]
@@ -60,7 +60,7 @@ impl Replica {
         if was_unverified {
             self.clock.verify(self.is_loading(), members::others(store).is_empty(), has_links);
         }
-        let Some((now, has_jumped)) = self.clock.decide(due) else { return TimeChange::default() };
+        let Some((WallTime(now), has_jumped)) = self.clock.decide(due) else { return TimeChange::default() };
         let is_ahead = store.now() > now.saturating_add(MAX_CLOCK_SKEW);
         if is_ahead {
             store.set_time_back(now);

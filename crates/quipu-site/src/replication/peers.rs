@@ -10,9 +10,11 @@ use super::audience::Audience;
 use super::progress::{FrameProgress, Sender};
 use crate::protocol::{
     CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason, Role,
+    SteadyTime,
 };
 use crate::replica::{Cx, Replica, members, version_up_to};
 use crate::settings::ON_SHARED_LOG;
+use crate::wal::WalOffset;
 
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
 pub(crate) const MAX_SILENCE: u64 = 2000;
@@ -130,10 +132,12 @@ impl Peers {
     }
 
     /// Returns the first position of the WAL that a linked site or one of these members can need.
-    pub(crate) fn needed(&mut self, members: &[NodeName], store: &Store) -> u64 {
+    pub(crate) fn needed(&mut self, members: &[NodeName], store: &Store) -> WalOffset {
         let has_stranger = members.iter().any(|name| !self.all.contains_key(name));
         let peers = self.all.iter_mut().filter(|(name, peer)| peer.is_linked() || members.contains(name));
-        peers.map(|(_, peer)| peer.needed(store)).fold(if has_stranger { 0 } else { u64::MAX }, u64::min)
+        peers
+            .map(|(_, peer)| peer.needed(store))
+            .fold(if has_stranger { WalOffset::ZERO } else { WalOffset::MAX }, WalOffset::min)
     }
 
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
@@ -178,7 +182,7 @@ impl Peers {
     pub(crate) fn hasten_snapshots(&mut self) {
         for peer in self.all.values_mut() {
             peer.forget_snapshot();
-            peer.gap = Some(0);
+            peer.gap = Some(SteadyTime::ZERO);
         }
     }
 
@@ -276,13 +280,13 @@ pub struct Peer {
     /// The number of the site's directory, if the site can vote.
     voter: Option<u64>,
     progress: FrameProgress,
-    known: u64,
+    known: WalOffset,
     /// The first WAL position that a `FLUSHALL` of the site can need, as it may have lacked the frame.
-    needed: u64,
+    needed: WalOffset,
     /// A version of the site, and what it then had of the WAL. The rest is needed until this version is here.
-    reached: Option<(VersionVector, u64)>,
+    reached: Option<(VersionVector, WalOffset)>,
     heard: u64,
-    arrived: u64,
+    arrived: SteadyTime,
     time: u64,
     /// The version of the latest heartbeat of which all changes are known here.
     version: VersionVector,
@@ -295,9 +299,9 @@ pub struct Peer {
     /// The version of the latest snapshot for the site. The site may lack much until it has all of this.
     snapshot_version: VersionVector,
     /// The end of the WAL when that snapshot began.
-    snapshot_until: Option<u64>,
+    snapshot_until: Option<WalOffset>,
     /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot.
-    gap: Option<u64>,
+    gap: Option<SteadyTime>,
     /// The number of the latest [`Message::ReadKeys`] that the site was sent.
     read_keys: u64,
 }
@@ -316,8 +320,8 @@ pub(crate) struct Heartbeat {
     pub(crate) incarnation: ReplicaId,
     pub(crate) version: VersionVector,
     pub(crate) time: u64,
-    pub(crate) sent: u64,
-    pub(crate) arrived: u64,
+    pub(crate) sent: SteadyTime,
+    pub(crate) arrived: SteadyTime,
 }
 
 /// The state of the snapshot that a site is sent.
@@ -337,7 +341,7 @@ impl Peer {
     }
 
     /// Returns the first position of the WAL that the site may lack.
-    pub const fn known(&self) -> u64 {
+    pub const fn known(&self) -> WalOffset {
         self.known
     }
 
@@ -358,7 +362,7 @@ impl Peer {
 
     /// Returns all changes that the site has reported, once a heartbeat has come over its present link.
     pub const fn latest_report(&self) -> Option<&VersionVector> {
-        if self.is_linked && self.arrived > 0 { Some(self.reported()) } else { None }
+        if self.is_linked && self.arrived.0 > 0 { Some(self.reported()) } else { None }
     }
 
     /// Returns the number of the site's directory, if the site can vote.
@@ -386,7 +390,7 @@ impl Peer {
     }
 
     /// Returns the site's steady clock in the latest heartbeat over this link, or 0.
-    pub(crate) const fn arrived(&self) -> u64 {
+    pub(crate) const fn arrived(&self) -> SteadyTime {
         self.arrived
     }
 
@@ -421,7 +425,7 @@ impl Peer {
         self.linked_as = self.incarnation;
         self.reads = hello.formats.1;
         self.voter = Some(hello.directory).filter(|directory| *directory != 0 && hello.role == Role::Voter);
-        self.arrived = 0;
+        self.arrived = SteadyTime::ZERO;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
             self.transfer = Transfer::Wanted;
@@ -470,7 +474,7 @@ impl Peer {
             // Until the version is here, a later expiry that was set before this time may be missing.
             if cx.store.knows(&version) {
                 // A site takes back a time that is further ahead.
-                self.time = time.min(cx.now.wall.saturating_add(MAX_CLOCK_SKEW));
+                self.time = time.min((cx.now.wall + MAX_CLOCK_SKEW).0);
                 self.version = version;
                 self.was_in_sync |= has_ours;
                 if !cx.replica.is_loading() {
@@ -588,7 +592,7 @@ impl Peer {
     }
 
     /// Returns the first position of the WAL that the site can need.
-    fn needed(&mut self, store: &Store) -> u64 {
+    fn needed(&mut self, store: &Store) -> WalOffset {
         let (version, known) =
             self.reached.get_or_insert_with(|| (self.progress.version().clone(), self.progress.known()));
         if store.knows(version) {
@@ -606,14 +610,14 @@ impl Peer {
     /// while. This happens if the site was forgotten and returns, or if its directory is an old backup.
     fn has_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
-            self.gap.take_if(|since| *since != 0);
+            self.gap.take_if(|since| *since != SteadyTime::ZERO);
             return false;
         }
         if !self.has_snapshot() || !self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
             self.gap = None;
             return false;
         }
-        cx.now.steady - *self.gap.get_or_insert(cx.now.steady) >= GAP
+        cx.now.steady.since(*self.gap.get_or_insert(cx.now.steady)) >= GAP
     }
 
     fn pass_known(&mut self, cx: &mut Cx<'_>) {
@@ -662,7 +666,7 @@ mod tests {
         let end = paris.wal.end();
         paris.hear(other, &paris.store.version().joined(&tokyo.store.version()), 1);
         assert_eq!(paris.peer(other.node).unwrap().known(), end);
-        assert_eq!(paris.site.peers.needed(&[], &paris.site.store), 0);
+        assert_eq!(paris.site.peers.needed(&[], &paris.site.store), WalOffset::ZERO);
         paris.learn(tokyo.store.take_frames());
         assert_eq!(paris.site.peers.needed(&[], &paris.site.store), end);
     }

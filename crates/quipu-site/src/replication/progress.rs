@@ -14,8 +14,10 @@
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::{ELECTED, Frame};
+use tracing::debug;
 
-use crate::wal::{Entry, Wal};
+use crate::protocol::SteadyTime;
+use crate::wal::{Entry, Wal, WalOffset};
 
 /// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
 const PASS_ON_AFTER: u64 = 300;
@@ -37,7 +39,7 @@ const STEPS: usize = 1000;
 pub(crate) struct Sender<'a> {
     pub(crate) name: NodeName,
     /// The position up to which others may have the site's own frames.
-    pub(crate) until: u64,
+    pub(crate) until: WalOffset,
     /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
     pub(crate) owns_chain: bool,
     /// The authors whose frames are passed on at once, because the peer has no link to them.
@@ -57,20 +59,20 @@ pub(crate) struct FrameProgress {
     incarnation: Option<ReplicaId>,
     version: VersionVector,
     /// The peer has every frame before this position.
-    known: u64,
+    known: WalOffset,
     /// Own frames before this position were sent.
-    own: u64,
+    own: WalOffset,
     /// Frames of others before this position were sent, or the peer had them.
-    others: u64,
+    others: WalOffset,
     in_flight: usize,
     /// The time of the peer's last progress.
-    heard: u64,
+    heard: SteadyTime,
     /// The time at which frames were last sent.
-    sent: u64,
+    sent: SteadyTime,
     /// Frames can only be lost if a heartbeat that was sent after this time has arrived.
-    in_transit: u64,
+    in_transit: SteadyTime,
     /// The time of the latest heartbeat that has arrived at the peer.
-    arrived: u64,
+    arrived: SteadyTime,
     /// The latest call of [`FrameProgress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
     /// The first frame that the peer lacked at the latest look.
@@ -80,18 +82,24 @@ pub(crate) struct FrameProgress {
 /// The header of a frame in the WAL. Every heartbeat is compared with it, and rereading a frame is slow.
 #[derive(Clone, Debug)]
 struct Lacked {
-    position: u64,
-    next: u64,
+    position: WalOffset,
+    next: WalOffset,
     last: (ReplicaId, u64),
     /// The changes that the frame builds on.
     needs: Vec<(ReplicaId, u64)>,
 }
 
 impl FrameProgress {
-    /// Records the version that the peer reports at the time `now`, in milliseconds. `peer` is the id that it
+    /// Records the version that the peer reports at the time `now`. `peer` is the id that it
     /// writes as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The
     /// clock of this site measures all times, and never goes back.
-    pub(crate) fn note_version(&mut self, peer: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
+    pub(crate) fn note_version(
+        &mut self,
+        peer: ReplicaId,
+        version: &VersionVector,
+        arrived: SteadyTime,
+        now: SteadyTime,
+    ) {
         if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
             *self = Self { incarnation: Some(peer), ..Self::default() };
@@ -113,7 +121,7 @@ impl FrameProgress {
     }
 
     /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
-    pub(crate) const fn note_queued(&mut self, now: u64) {
+    pub(crate) const fn note_queued(&mut self, now: SteadyTime) {
         self.sent = now;
         self.in_transit = now;
         self.heard = now;
@@ -125,12 +133,12 @@ impl FrameProgress {
     }
 
     /// Notes that the peer has every frame before a position.
-    pub(crate) fn pass(&mut self, position: u64) {
+    pub(crate) fn pass(&mut self, position: WalOffset) {
         self.known = self.known.max(position);
     }
 
     /// Returns the position before which the peer has every frame.
-    pub(crate) const fn known(&self) -> u64 {
+    pub(crate) const fn known(&self) -> WalOffset {
         self.known
     }
 
@@ -148,15 +156,23 @@ impl FrameProgress {
         &mut self,
         wal: &mut dyn Wal,
         me: Sender<'_>,
-        now: u64,
+        now: SteadyTime,
         limit: usize,
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
         let mut steps = self.pass_known(wal)?;
+        assert!(
+            me.until <= wal.end(),
+            "frames up to {} may be sent, but the WAL ends at {}",
+            me.until,
+            wal.end()
+        );
+
         let timeout = AGAIN_AFTER + self.in_flight as u64 / BYTES_PER_MS;
         if self.known == wal.end() {
             self.heard = now;
-        } else if now.saturating_sub(self.heard) >= timeout && self.arrived > self.in_transit {
+        } else if now.since(self.heard) >= timeout && self.arrived > self.in_transit {
+            debug!(peer = ?self.incarnation, from = %self.known, "resending unconfirmed frames");
             self.rewind();
             self.heard = now;
         }
@@ -193,9 +209,18 @@ impl FrameProgress {
         while steps > 0
             && let Some(after) = self.after_known(wal)?
         {
+            assert!(after > self.known, "the frame at {} ends at {after}", self.known);
             self.known = after;
             steps -= 1;
         }
+
+        // `WAIT` counts on this position, and the WAL is deleted up to it.
+        assert!(
+            self.known <= wal.end(),
+            "a peer has the WAL up to {}, which ends at {}",
+            self.known,
+            wal.end()
+        );
         Ok(steps)
     }
 
@@ -203,7 +228,7 @@ impl FrameProgress {
         &mut self,
         wal: &'a mut dyn Wal,
         me: Sender<'_>,
-        now: u64,
+        now: SteadyTime,
         steps: &mut usize,
     ) -> Result<Option<&'a Frame>, Forgotten> {
         while self.others < wal.end() && *steps > 0 {
@@ -212,7 +237,7 @@ impl FrameProgress {
             let Entry { frame, since, next } = wal.read(at).ok_or(Forgotten)?;
             let author = frame.incarnation.node;
             let is_wanted = author != me.name && self.lacks(&(frame.incarnation, frame.last));
-            if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER && !me.urgent.contains(&author) {
+            if is_wanted && now.since(since) < PASS_ON_AFTER && !me.urgent.contains(&author) {
                 break;
             }
             self.others = next;
@@ -233,7 +258,7 @@ impl FrameProgress {
     }
 
     /// Returns the position after the frame at `known`, if the peer has that frame.
-    fn after_known(&mut self, wal: &mut dyn Wal) -> Result<Option<u64>, Forgotten> {
+    fn after_known(&mut self, wal: &mut dyn Wal) -> Result<Option<WalOffset>, Forgotten> {
         let position = self.known;
         if position >= wal.end() {
             return Ok(None);
@@ -293,7 +318,7 @@ mod tests {
         fn with_frames(count: usize) -> Self {
             let mut link = Self::default();
             let mut store = store("paris", 1);
-            (0..count).for_each(|_| link.wal.append(write(&mut store, "INCR k").remove(0), 0));
+            (0..count).for_each(|_| link.wal.append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO));
             link
         }
 
@@ -302,13 +327,18 @@ mod tests {
             let last = self.wal.memory.frames[..frames].last();
             let version =
                 last.map(|(frame, _)| version_up_to(frame.incarnation, frame.last)).unwrap_or_default();
-            self.peer.note_version(ReplicaId::new("tokyo".into(), 1), &version, arrived, now);
+            self.peer.note_version(
+                ReplicaId::new("tokyo".into(), 1),
+                &version,
+                SteadyTime(arrived),
+                SteadyTime(now),
+            );
         }
 
         fn send(&mut self, now: u64) -> usize {
             let mut sent = 0;
             let own = Sender { name: "paris".into(), until: self.wal.end(), owns_chain: false, urgent: &[] };
-            self.peer.next(&mut self.wal, own, now, usize::MAX, &mut |_| sent += 1).unwrap();
+            self.peer.next(&mut self.wal, own, SteadyTime(now), usize::MAX, &mut |_| sent += 1).unwrap();
             sent
         }
     }
@@ -332,7 +362,7 @@ mod tests {
         assert_eq!(link.send(100), 1);
         link.wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
-            link.peer.note_queued(now);
+            link.peer.note_queued(SteadyTime(now));
             link.hear(0, now, now);
             link.peer.pass_known(&mut link.wal).unwrap();
         }

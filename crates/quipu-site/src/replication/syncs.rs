@@ -10,7 +10,7 @@ use quipu_crdt::NodeName;
 use super::Peer;
 use crate::protocol::Message;
 use crate::replica::Cx;
-use crate::wal::Wal;
+use crate::wal::{Wal, WalOffset};
 
 /// The first format with requests for an fsync.
 const SYNCS: u8 = 6;
@@ -19,9 +19,9 @@ const SYNCS: u8 = 6;
 #[derive(Default)]
 pub struct Syncs {
     /// The position up to which a client or a peer needs the WAL on this site's disk, or 0.
-    here: u64,
+    here: WalOffset,
     /// The position up to which clients need the WAL on the disks of peers.
-    elsewhere: u64,
+    elsewhere: WalOffset,
     links: BTreeMap<NodeName, LinkSyncs>,
 }
 
@@ -29,45 +29,48 @@ pub struct Syncs {
 #[derive(Default)]
 struct LinkSyncs {
     /// The positions of the latest request to the peer, and of its latest answer.
-    asked: u64,
-    synced: u64,
+    asked: WalOffset,
+    synced: WalOffset,
     /// The peer's open request: the position in its own WAL, and the end of this site's WAL at its arrival.
-    owed: Option<(u64, u64)>,
+    owed: Option<(WalOffset, WalOffset)>,
 }
 
 impl Syncs {
     /// Notes that a client waits until the WAL is on this site's disk up to a position.
-    pub fn request_here(&mut self, position: u64) {
+    pub fn request_here(&mut self, position: WalOffset) {
         self.here = self.here.max(position);
     }
 
     /// Notes that a client waits until peers have the WAL on their disks up to a position.
-    pub fn request_elsewhere(&mut self, position: u64) {
+    pub fn request_elsewhere(&mut self, position: WalOffset) {
         self.elsewhere = self.elsewhere.max(position);
     }
 
     /// Returns true if the world should sync the WAL now.
     pub fn is_due(&self, wal: &impl Wal) -> bool {
-        self.here > 0 && self.here > wal.synced()
+        self.here > WalOffset::ZERO && self.here > wal.synced()
     }
 
     /// Notes that the disk has made progress. Returns true if clients or links have waited for it.
     pub fn note_progress(&mut self, wal: &impl Wal) -> bool {
-        let has_waited = self.here > 0;
+        let has_waited = self.here > WalOffset::ZERO;
         if !self.is_due(wal) {
-            self.here = 0;
+            self.here = WalOffset::ZERO;
         }
         has_waited
     }
 
     /// Returns the number of linked peers that have the WAL on their disks up to a position.
-    pub fn count_peers(&self, position: u64) -> usize {
+    pub fn count_peers(&self, position: WalOffset) -> usize {
         self.links.values().filter(|link| link.synced >= position).count()
     }
 
     /// Sends a peer the request and the answer that are due.
     pub(crate) fn send(&mut self, name: NodeName, peer: &Peer, cx: &mut Cx<'_>) {
-        if !peer.is_linked() || peer.reads() < SYNCS || self.elsewhere == 0 && self.links.is_empty() {
+        if !peer.is_linked()
+            || peer.reads() < SYNCS
+            || self.elsewhere == WalOffset::ZERO && self.links.is_empty()
+        {
             return;
         }
         let link = self.links.entry(name).or_default();
@@ -76,18 +79,19 @@ impl Syncs {
             cx.send(name, &Message::SyncRequest(link.asked));
         }
         // A snapshot that the site has received is not in its WAL.
-        let is_synced = |(_, end): &mut (u64, u64)| *end <= cx.wal.synced() && !cx.replica.is_loading();
+        let is_synced =
+            |(_, end): &mut (WalOffset, WalOffset)| *end <= cx.wal.synced() && !cx.replica.is_loading();
         if let Some((position, _)) = link.owed.take_if(is_synced) {
             cx.send(name, &Message::Synced(position));
         }
     }
 
-    pub(crate) fn receive_request(&mut self, name: NodeName, position: u64, wal: &dyn Wal) {
+    pub(crate) fn receive_request(&mut self, name: NodeName, position: WalOffset, wal: &dyn Wal) {
         self.links.entry(name).or_default().owed = Some((position, wal.end()));
         self.request_here(wal.end());
     }
 
-    pub(crate) fn receive_answer(&mut self, name: NodeName, position: u64) {
+    pub(crate) fn receive_answer(&mut self, name: NodeName, position: WalOffset) {
         if let Some(link) = self.links.get_mut(&name).filter(|link| link.asked == position) {
             link.synced = position;
         }
@@ -101,6 +105,7 @@ impl Syncs {
 
 #[cfg(test)]
 mod tests {
+    use super::WalOffset;
     use crate::Message;
     use crate::testing::Host;
 
@@ -109,10 +114,10 @@ mod tests {
         let mut paris = Host::new("paris");
         paris.link_to("tokyo", 1);
         paris.cx().commit();
-        paris.wal.written = Some(0);
-        paris.receive("tokyo", &[Message::SyncRequest(7).encode()]);
+        paris.wal.written = Some(WalOffset::ZERO);
+        paris.receive("tokyo", &[Message::SyncRequest(WalOffset(7)).encode()]);
         assert!(paris.site.syncs.is_due(&paris.wal));
-        let answer = Message::Synced(7).encode();
+        let answer = Message::Synced(WalOffset(7)).encode();
         assert!(!paris.send("tokyo", 0).contains(&answer));
         paris.wal.written = None;
         assert!(paris.send("tokyo", 0).contains(&answer));

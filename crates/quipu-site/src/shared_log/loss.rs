@@ -5,7 +5,7 @@
 //! since. Until then, no new site serves clients.
 
 use super::show;
-use crate::protocol::{IN_SYNC, Now};
+use crate::protocol::{IN_SYNC, Now, WallTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -61,7 +61,7 @@ impl Loss {
             self.reread = self.until;
             return true;
         }
-        self.since.get_or_insert(Now { wall: cx.store.now(), ..cx.now });
+        self.since.get_or_insert(Now { wall: WallTime(cx.store.now()), ..cx.now });
         show(LOST, cx);
         false
     }
@@ -83,7 +83,7 @@ impl Loss {
             return is_first || has_waited;
         }
         // A peer's time advances only while this site has all changes of that peer.
-        let is_past = |name| peers.get(name).is_some_and(|peer| peer.time() >= since.wall);
+        let is_past = |name| peers.get(name).is_some_and(|peer| peer.time() >= since.wall.0);
         has_waited && peers.with_joining(&members::others(cx.store)).all(is_past)
     }
 }

@@ -33,11 +33,14 @@ use quipu_store::{Frame, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, StoredMessage};
+use crate::protocol::{
+    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage,
+};
 use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{FrameProgress, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
+use crate::wal::WalOffset;
 use keepalive::Keepalives;
 use loss::Loss;
 use parts::{Incoming, Orphan, OutgoingContent};
@@ -66,7 +69,7 @@ pub(crate) struct SharedLog {
     pub(crate) owns_chain: bool,
     stage: Stage,
     /// The time at which the next session begins.
-    next_session: u64,
+    next_session: SteadyTime,
     /// The position of the message that began the session.
     fence: u64,
     /// The site that sent the very first message. It founds the cluster, unless it has one.
@@ -77,7 +80,7 @@ pub(crate) struct SharedLog {
     progress: FrameProgress,
     incarnation: u64,
     /// The WAL position up to which the shared log is durable, the next such position, and its time.
-    kept: (u64, u64, u64),
+    kept: (WalOffset, WalOffset, SteadyTime),
     /// The position of this site's last message.
     own: u64,
     /// The number of messages that the site has made.
@@ -103,7 +106,7 @@ pub(crate) struct SharedLog {
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
     /// The time since which the site has lacked changes of the newest snapshot.
-    behind_since: Option<u64>,
+    behind_since: Option<SteadyTime>,
 }
 
 /// The stage of a session.
@@ -204,7 +207,7 @@ impl SharedLog {
     }
 
     /// Returns the position of the site's WAL from which the shared log may need frames again.
-    pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> u64 {
+    pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> WalOffset {
         if cx.replica.only_reads() {
             // The directory can be a member's that will write again, whose last frames the shared log lacks.
             let _ = self.progress.pass_known(cx.wal);
@@ -251,7 +254,7 @@ impl SharedLog {
     }
 
     /// Returns the position of the site's WAL up to which the shared log has everything, if it is open.
-    pub(crate) fn known(&self) -> Option<u64> {
+    pub(crate) fn known(&self) -> Option<WalOffset> {
         self.is_open().then_some(self.progress.known())
     }
 
@@ -298,7 +301,7 @@ impl SharedLog {
         request(EngineRequest::Load, cx);
     }
 
-    fn end_session(&mut self, next: u64) {
+    fn end_session(&mut self, next: SteadyTime) {
         self.stage = Stage::Closed;
         self.next_session = next;
         self.appending = None;
@@ -311,7 +314,7 @@ impl SharedLog {
     fn forget(&mut self, now: Now) {
         self.read = Mark::default();
         self.newest = None;
-        self.kept = (0, 0, now.steady);
+        self.kept = (WalOffset::ZERO, WalOffset::ZERO, now.steady);
         self.seen = VersionVector::default();
         self.owner = 0;
         self.incoming = Incoming::default();
@@ -362,7 +365,7 @@ impl SharedLog {
             self.saver.require();
         }
         let announces = self.newest.as_ref().is_some_and(|newest| newest.is_unannounced);
-        let idle = cx.now.steady.saturating_sub(self.outgoing.latest());
+        let idle = cx.now.steady.since(self.outgoing.latest());
         if !frames.is_empty() || announces || self.keepalives.is_due(idle) {
             self.append(0, &frames, last, cx);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::StoredMessage;
+use crate::protocol::{SteadyTime, StoredMessage};
 
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
@@ -36,17 +36,17 @@ pub(super) struct OutgoingContent {
     /// The size of the part that is not acknowledged yet.
     in_flight: usize,
     /// The time of the latest append.
-    latest: u64,
+    latest: SteadyTime,
 }
 
 impl Default for OutgoingContent {
     fn default() -> Self {
-        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: 0 }
+        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: SteadyTime::ZERO }
     }
 }
 
 impl OutgoingContent {
-    pub(super) const fn latest(&self) -> u64 {
+    pub(super) const fn latest(&self) -> SteadyTime {
         self.latest
     }
 
@@ -60,7 +60,7 @@ impl OutgoingContent {
         self.sent = 0;
     }
 
-    pub(super) fn next(&mut self, now: u64) -> Option<Vec<u8>> {
+    pub(super) fn next(&mut self, now: SteadyTime) -> Option<Vec<u8>> {
         let part = self.content[self.sent..].chunks(self.limit).next()?;
         let is_last = self.sent + part.len() == self.content.len();
         let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
@@ -74,9 +74,9 @@ impl OutgoingContent {
         Some(message)
     }
 
-    pub(super) fn acknowledge(&mut self, now: u64) {
+    pub(super) fn acknowledge(&mut self, now: SteadyTime) {
         let size = std::mem::take(&mut self.in_flight);
-        let time = now.saturating_sub(self.latest);
+        let time = now.since(self.latest);
         if time < FAST && size >= self.batch() {
             self.limit = MAX_MESSAGE.min(2 * self.limit);
         } else if time > 2 * FAST && size > MIN_PART {
@@ -96,7 +96,7 @@ impl OutgoingContent {
 
 /// The incomplete contents: at most one of each site, with the time of its latest part.
 #[derive(Default)]
-pub(super) struct Incoming(BTreeMap<NodeName, (u64, Vec<u8>)>);
+pub(super) struct Incoming(BTreeMap<NodeName, (SteadyTime, Vec<u8>)>);
 
 /// The error for a part of a content whose beginning is missing.
 pub(super) struct Orphan;
@@ -107,7 +107,7 @@ impl Incoming {
     }
 
     /// Returns the content that a message completes, or `None` if that has further parts.
-    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Result<Option<Vec<u8>>, Orphan> {
+    pub(super) fn add(&mut self, stored: &StoredMessage, now: SteadyTime) -> Result<Option<Vec<u8>>, Orphan> {
         let Some((flags, part)) = stored.message.split_first() else { return Ok(None) };
         let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
@@ -123,12 +123,12 @@ impl Incoming {
     }
 
     /// Restarts the timeouts, after a time in which nothing could be read.
-    pub(super) fn refresh(&mut self, now: u64) {
+    pub(super) fn refresh(&mut self, now: SteadyTime) {
         self.0.values_mut().for_each(|(time, _)| *time = now);
     }
 
     /// Drops the contents whose authors have stopped. They would prevent every further snapshot.
-    pub(super) fn drop_abandoned(&mut self, now: u64) {
+    pub(super) fn drop_abandoned(&mut self, now: SteadyTime) {
         self.0.retain(|_, (time, _)| now < *time + PART_TIMEOUT);
     }
 }

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::{Mark, SYNCED_AFTER, request};
-use crate::protocol::{EngineRequest, Message, SnapshotStep};
+use crate::protocol::{EngineRequest, Message, SnapshotStep, SteadyTime};
 use crate::replica::{Cx, members};
+use crate::wal::WalOffset;
 
 /// The first part of a snapshot.
 #[derive(Serialize, Deserialize)]
@@ -32,7 +33,7 @@ pub(super) struct Saver {
     /// The size of the latest snapshot that this site has made.
     size: u64,
     /// An earlier snapshot: its position and the time at which it was found.
-    covered: Option<(u64, u64)>,
+    covered: Option<(u64, SteadyTime)>,
 }
 
 /// An unfinished snapshot.
@@ -52,7 +53,7 @@ enum SaveStep {
     Chunk(Cursor),
     End,
     /// The shared log must have the WAL up to this position.
-    Waits(u64),
+    Waits(WalOffset),
     Ends,
 }
 
@@ -69,7 +70,7 @@ impl Saver {
         self.grown += size as u64;
     }
 
-    pub(super) fn note_snapshot(&mut self, position: u64, now: u64) {
+    pub(super) fn note_snapshot(&mut self, position: u64, now: SteadyTime) {
         self.covered.get_or_insert((position, now));
         self.grown = 0;
     }
@@ -82,7 +83,7 @@ impl Saver {
 
     /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the
     /// position of the newest complete one, and the shared log has the WAL up to `known`.
-    pub(super) fn tick(&mut self, begin: Option<Mark>, newest: u64, known: u64, cx: &mut Cx<'_>) {
+    pub(super) fn tick(&mut self, begin: Option<Mark>, newest: u64, known: WalOffset, cx: &mut Cx<'_>) {
         match (&mut self.saving, begin) {
             // An older snapshot must not take the place of one that another site has completed meanwhile.
             (Some(saving), _) if saving.mark.position < newest && !self.is_required => self.cancel(),

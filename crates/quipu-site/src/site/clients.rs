@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, ELECTED, EventFilter, Mode, Output};
+use quipu_store::{CommandSpec, Database, ELECTED, EventFilter, Mode, Output, Term};
 
 use super::Site;
 use crate::election::ElectionStatus;
@@ -293,7 +293,7 @@ impl Site {
     }
 
     /// Returns the elected home's latest term, and true if this site is its leader.
-    pub fn leadership(&self) -> Option<(u64, bool)> {
+    pub fn leadership(&self) -> Option<(Term, bool)> {
         self.election.leadership()
     }
 

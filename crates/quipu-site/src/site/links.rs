@@ -2,12 +2,13 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{AwaitedElection, OLDEST, Store, Voter, has_first_voters};
+use tracing::debug;
 
 use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::election::Presence;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust};
+use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime};
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -29,7 +30,7 @@ impl Site {
     }
 
     /// Notes the first message of another site as soon as it arrives, before that site is authenticated.
-    pub const fn note_hello(&mut self, theirs: &Hello, now: Now) {
+    pub fn note_hello(&mut self, theirs: &Hello, now: Now) {
         self.founding.note_hello(theirs, now.steady);
     }
 
@@ -156,6 +157,7 @@ impl Site {
     }
 
     pub(super) fn unlink(&mut self, name: NodeName) {
+        debug!(site = %name, "the link has ended");
         // The next tick knows whether the site is still a member.
         self.store.recent.allow_flush(false);
         self.store.peers.note_linked(name.as_str(), false);
@@ -291,6 +293,7 @@ impl Site {
         if self.exchanges_readings(name) == Some(false) {
             let Heartbeat { time, sent, arrived: echo, .. } = heartbeat;
             let trust = Trust::Unconfirmed;
+            let time = WallTime(time);
             self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
         }
         self.homes.note_heartbeat(name, io.now);

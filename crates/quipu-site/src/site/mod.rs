@@ -27,7 +27,7 @@ use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
-use crate::wal::Wal;
+use crate::wal::{Wal, WalOffset};
 
 /// One site of a replicated store.
 ///
@@ -56,7 +56,7 @@ pub struct Opened {
     /// Frames of the WAL that still wait for others.
     pub waiting: CausalBuffer,
     /// The position up to which the newest snapshot covers the WAL.
-    pub last_snapshot: u64,
+    pub last_snapshot: WalOffset,
     /// The vote and the open entries of an elected home.
     pub log: RaftLog,
 }
@@ -78,7 +78,12 @@ impl Opened {
 
 impl From<Store> for Opened {
     fn from(store: Store) -> Self {
-        Self { store, waiting: CausalBuffer::default(), last_snapshot: 0, log: RaftLog::default() }
+        Self {
+            store,
+            waiting: CausalBuffer::default(),
+            last_snapshot: WalOffset::ZERO,
+            log: RaftLog::default(),
+        }
     }
 }
 
@@ -252,7 +257,7 @@ impl Site {
     }
 
     /// Returns the WAL position up to which the shared log has everything, if the site uses a reachable one.
-    pub fn known_to_shared_log(&self) -> Option<u64> {
+    pub fn known_to_shared_log(&self) -> Option<WalOffset> {
         self.shared_log.as_ref()?.known()
     }
 
@@ -267,7 +272,8 @@ impl Site {
     }
 
     fn tick(&mut self, io: &mut Io<'_>) {
-        self.store.set_time(io.now.wall);
+        self.assert_wal(io.wal);
+        self.store.set_time(io.now.wall.0);
         self.found_if_agreed(io);
         self.open_if_complete();
         self.replica.register(&mut self.store);
@@ -289,10 +295,19 @@ impl Site {
         self.homes.tick(&self.peers, cx);
     }
 
+    /// Stops the site if a start could not restore its content from the newest snapshot and the WAL.
+    fn assert_wal(&self, wal: &dyn Wal) {
+        let (begin, end) = (wal.begin(), wal.end());
+        let snapshot = self.snapshots.newest();
+        assert!(snapshot <= end, "the snapshot at {snapshot} is beyond the WAL, which ends at {end}");
+        assert!(begin <= snapshot, "the WAL begins at {begin}, after the newest snapshot at {snapshot}");
+        assert!(wal.synced() <= end, "the WAL is synced beyond its end at {end}");
+    }
+
     /// Does the periodic work of a witness. Its store has only the addresses of the sites.
     fn tick_witness(&mut self, io: &mut Io<'_>) {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
-        cx.store.set_time(cx.now.wall);
+        cx.store.set_time(cx.now.wall.0);
         cx.store.write_format(cx.replica.settings().format);
         cx.commit();
         self.snapshots.save_if_due(&mut self.peers, cx);
@@ -332,7 +347,8 @@ impl Site {
         } = self;
         let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
-        let releasable = shared_log.as_mut().map_or(u64::MAX, |log| log.needed(cx)).min(snapshots.newest());
+        let releasable =
+            shared_log.as_mut().map_or(WalOffset::MAX, |log| log.needed(cx)).min(snapshots.newest());
         if let Some(shared_log) = shared_log.as_mut().filter(|_| cx.replica.only_reads()) {
             homes.readiness.note_read_only();
             maintenance::collect_read_only(others, cx);
@@ -368,7 +384,7 @@ impl Site {
 
     fn request_sync(&mut self, wal: &dyn Wal) {
         let position = self.election.needs_synced();
-        if position > 0 && position > wal.synced() {
+        if position > WalOffset::ZERO && position > wal.synced() {
             self.syncs.request_here(position);
         }
     }
@@ -394,7 +410,7 @@ impl Site {
             self.replica.start_clock(&self.store, now);
         }
         let now = self.read_clock(now);
-        self.store.set_time(now.wall);
+        self.store.set_time(now.wall.0);
     }
 
     /// Tells the site whether its world has a connection. On a slow link, a handshake takes seconds.
@@ -444,7 +460,7 @@ impl Site {
 
     fn receive_reading(&mut self, name: NodeName, reading: Reading) {
         if let Some(due) = self.replica.receive_reading(name, reading) {
-            self.peers.update(name, |peer| peer.note_time(reading.time));
+            self.peers.update(name, |peer| peer.note_time(reading.time.0));
             self.decide_time(due);
         }
     }

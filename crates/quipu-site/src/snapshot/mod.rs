@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::{Cursor, Store};
 
-use crate::protocol::{Effect, Reason, SnapshotStep};
+use crate::protocol::{Effect, Reason, SnapshotStep, SteadyTime};
 use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
+use crate::wal::WalOffset;
 use rejoin::Rejoin;
 
 /// The snapshots that arrive, and the saved ones, which are named after the WAL position that they cover.
@@ -23,25 +24,25 @@ pub(crate) struct Snapshots {
     /// The incomplete snapshots from linked sites.
     incoming: BTreeMap<NodeName, Box<Store>>,
     /// The unfinished snapshot, and the place at which its next chunk begins.
-    unfinished: Option<(u64, Cursor)>,
+    unfinished: Option<(WalOffset, Cursor)>,
     /// The latest snapshot that was begun, and the latest that was completed or given up.
-    begun: Option<u64>,
-    ended: Option<u64>,
+    begun: Option<WalOffset>,
+    ended: Option<WalOffset>,
     /// The newest complete snapshot, and its size if it was made since the start.
-    newest: u64,
+    newest: WalOffset,
     size: u64,
     /// The first snapshot of content that came from another site. The directory needs it to be complete.
-    awaited: Option<u64>,
+    awaited: Option<WalOffset>,
     /// True if a snapshot must begin although the WAL is short.
     is_requested: bool,
     /// The time from which the next snapshot may begin.
-    next: u64,
+    next: SteadyTime,
     /// [`Store::flushes`] when the latest snapshot began.
     flushes: u64,
 }
 
 impl Snapshots {
-    pub(crate) fn new(newest: u64) -> Self {
+    pub(crate) fn new(newest: WalOffset) -> Self {
         Self { newest, ..Self::default() }
     }
 
@@ -52,8 +53,7 @@ impl Snapshots {
 
     pub(crate) fn save_if_due(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         // The WAL may become as large as the snapshot, so that snapshots of much content are rare.
-        let is_long =
-            cx.wal.end().saturating_sub(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
+        let is_long = cx.wal.end().since(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
         // After a flush there is little content, and a snapshot frees the disk.
         let is_needed = self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let is_free = self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
@@ -74,12 +74,12 @@ impl Snapshots {
         cx.out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
         self.unfinished = next.map(|next| (position, next));
         if next.is_none() {
-            cx.out.push(Effect::Snapshot(SnapshotStep::End(position)));
+            cx.out.push(Effect::Snapshot(SnapshotStep::End(position.0)));
         }
     }
 
     /// Notes that a snapshot is durable and has this size, or could not be written.
-    pub(crate) fn note_saved(&mut self, position: u64, size: Option<u64>) {
+    pub(crate) fn note_saved(&mut self, position: WalOffset, size: Option<u64>) {
         self.ended = self.ended.max(Some(position));
         if let Some(size) = size.filter(|_| position >= self.newest) {
             self.newest = position;
@@ -157,12 +157,12 @@ impl Snapshots {
     }
 
     /// Returns the position up to which the newest snapshot covers the WAL.
-    pub(crate) const fn newest(&self) -> u64 {
+    pub(crate) const fn newest(&self) -> WalOffset {
         self.newest
     }
 
     /// Returns the position at which the latest snapshot has begun.
-    pub(crate) const fn begun(&self) -> Option<u64> {
+    pub(crate) const fn begun(&self) -> Option<WalOffset> {
         self.begun
     }
 
@@ -178,14 +178,14 @@ impl Snapshots {
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
         self.begun = self.ended;
-        self.next = 0;
-        self.awaited = Some(u64::MAX);
+        self.next = SteadyTime::ZERO;
+        self.awaited = Some(WalOffset::MAX);
         self.save_if_due(peers, cx);
     }
 
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         if !self.rejoin.merge(peers, cx) {
-            self.next = u64::MAX;
+            self.next = SteadyTime::MAX;
             return;
         }
         cx.commit();

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::LoadedSnapshot;
 
-use crate::protocol::{Divergence, Message, Reason};
+use crate::protocol::{Divergence, Message, Reason, SteadyTime};
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 
@@ -32,7 +32,7 @@ const DIVERGENCE_TTL: u64 = 1000;
 pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
     /// The time since which only a merge can supply what this site lacks.
-    needs_merge: Option<u64>,
+    needs_merge: Option<SteadyTime>,
     /// The content from before a snapshot that lacked a part of it, until the two are merged.
     unmerged: Option<LoadedSnapshot>,
     /// True from the beginning of a merge until the site serves clients again.
@@ -220,14 +220,14 @@ impl Rejoin {
         sources.any(|(_, peer)| {
             let mut changes = self.refusals(peers).flat_map(|(_, refused)| refused.target.iter());
             let has_more = |(author, last)| peer.reported().of(author).min(last) > version.of(author);
-            peer.arrived() == 0 || changes.any(has_more)
+            peer.arrived() == SteadyTime::ZERO || changes.any(has_more)
         })
     }
 
     /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the
     /// results of two merges would have to be merged again.
     fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
-        self.needs_merge.filter(|since| cx.now.steady >= since + MERGE_DELAY)?;
+        self.needs_merge.filter(|since| cx.now.steady >= *since + MERGE_DELAY)?;
         let state = |name| self.state_of(name, peers).unwrap_or_default();
         let goes_first =
             |name: &NodeName| state(*name).is_merging || *name > cx.name() && state(*name).needs_merge;
@@ -238,7 +238,7 @@ impl Rejoin {
     /// Returns the state of a linked site, unless it is outdated.
     fn state_of(&self, name: NodeName, peers: &Peers) -> Option<Divergence> {
         let theirs = self.links.get(&name)?.theirs;
-        (peers.get_linked(name)?.arrived() <= theirs.sent.saturating_add(DIVERGENCE_TTL)).then_some(theirs)
+        (peers.get_linked(name)?.arrived() <= theirs.sent + DIVERGENCE_TTL).then_some(theirs)
     }
 }
 

@@ -15,7 +15,7 @@ impl World {
         let lines = [format!("QUIPU.FROM xp {next} AFTER {known}"), format!("INCRBY xv {}", next - known)];
         let now = self.clocks(at);
         let site = self.site(at);
-        site.store.set_time(now.wall);
+        site.store.set_time(now.wall.0);
         let place = site.place_of(b"xp", Mode::Decisions);
         if site.is_here(&place) {
             let reply = self.call(at, &lines[0]);

@@ -29,7 +29,7 @@ impl World {
         if self.class.event == Event::WrongClock {
             self.site(at).set_time(now);
         } else {
-            self.site(at).store.set_time(now.wall);
+            self.site(at).store.set_time(now.wall.0);
         }
     }
 

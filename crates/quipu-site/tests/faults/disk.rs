@@ -7,7 +7,7 @@ use quipu_site::data_dir::{
     Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name, identify,
     is_behind, mark_behind, open, record, records,
 };
-use quipu_site::{Entry, Opened, SnapshotStep, Wal};
+use quipu_site::{Entry, Opened, SnapshotStep, SteadyTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope};
 
 use crate::simulated::{Disk, Open};
@@ -43,7 +43,7 @@ pub(crate) struct Kept {
     frame: Frame,
     at: u64,
     next: u64,
-    since: u64,
+    since: SteadyTime,
 }
 
 impl<const SEGMENT: u64> Default for Directory<SEGMENT> {
@@ -84,7 +84,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
         found.content.store.directories.set_own(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
-        self.last_snapshot = found.content.last_snapshot;
+        self.last_snapshot = found.content.last_snapshot.0;
         self.is_torn = found.is_torn;
         self.wal.writer = WalWriter::new(Segmented(self.disk.clone()), found.tail);
         self.sync();
@@ -120,12 +120,12 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         sync.is_some_and(|sync| self.wal.running_sync.replace(sync).is_none())
     }
 
-    /// Completes the running sync, if there is one.
-    pub(crate) fn end_sync(&mut self) {
-        if let Some(sync) = self.wal.running_sync.take() {
-            let _ = self.wal.writer.end_sync(sync.run());
-            self.wal.write();
-        }
+    /// Completes the running sync, if there is one. Returns false if it fails.
+    pub(crate) fn end_sync(&mut self) -> bool {
+        let Some(sync) = self.wal.running_sync.take() else { return true };
+        let result = self.wal.writer.end_sync(sync.run());
+        self.wal.write();
+        result.is_ok()
     }
 
     /// Leaves the files as a killed process does: the operating system has the whole WAL.
@@ -174,7 +174,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
     pub(crate) fn drop_wal_before(&mut self, position: u64) {
         self.wal.writer.drop_before(position);
         let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
-        let begin = self.wal.begin();
+        let WalOffset(begin) = self.wal.begin();
         self.wal.frames.retain(|kept| kept.at >= begin);
     }
 
@@ -219,7 +219,7 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
             for record in records(&bytes).0 {
                 let next = at + (HEAD + record.len()) as u64;
                 let frame = Frame::from_bytes(record.to_vec()).expect("a frame of its own");
-                self.frames.push(Kept { frame, at, next, since: 0 });
+                self.frames.push(Kept { frame, at, next, since: SteadyTime::ZERO });
                 at = next;
             }
         }
@@ -227,30 +227,30 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
 }
 
 impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
-    fn begin(&self) -> u64 {
-        self.writer.segments().first().copied().unwrap_or(0)
+    fn begin(&self) -> WalOffset {
+        WalOffset(self.writer.segments().first().copied().unwrap_or(0))
     }
 
-    fn end(&self) -> u64 {
-        self.writer.end()
+    fn end(&self) -> WalOffset {
+        WalOffset(self.writer.end())
     }
 
-    fn durable(&self) -> u64 {
+    fn durable(&self) -> WalOffset {
         if self.syncs_always { self.synced() } else { self.end() }
     }
 
-    fn synced(&self) -> u64 {
-        self.writer.synced()
+    fn synced(&self) -> WalOffset {
+        WalOffset(self.writer.synced())
     }
 
-    fn read(&mut self, position: u64) -> Option<Entry<'_>> {
-        let at = self.frames.binary_search_by_key(&position, |kept| kept.at).ok()?;
+    fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
+        let at = self.frames.binary_search_by_key(&position.0, |kept| kept.at).ok()?;
         let Kept { frame, next, since, .. } = self.frames.get(at)?;
-        Some(Entry { frame, since: *since, next: *next })
+        Some(Entry { frame, since: *since, next: WalOffset(*next) })
     }
 
     /// Appends a frame, which a killed process does not lose.
-    fn append(&mut self, frame: Frame, now: u64) {
+    fn append(&mut self, frame: Frame, now: SteadyTime) {
         let (mut record, at) = (Rope::default(), self.writer.end());
         append_record(&mut record, &frame.bytes);
         self.writer.add(&record);

@@ -238,7 +238,7 @@ impl World {
         let shown = self.listed(at, &source_of(line));
         let call = Call { line: line.to_owned(), since, shown, has_left: false };
         let site = self.site(at);
-        site.store.set_time(now.wall);
+        site.store.set_time(now.wall.0);
         let place = match watched {
             Some(key) => site.place_of(key.as_bytes(), Mode::Decisions),
             None => site.place(Database::STORED, command, &args[1..], false),

@@ -3,7 +3,7 @@
 //! The rules of the machine itself are removed by patches in `museum/`.
 
 use quipu_crdt::ReplicaId;
-use quipu_site::Message;
+use quipu_site::{Message, SteadyTime};
 use serde_bytes::Bytes;
 
 use crate::classes::{CLASSES, run};
@@ -48,7 +48,7 @@ impl Sabotage {
     pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
             (Self::HidesArrivals, Message::Heartbeat { incarnation, version, time, sent, .. }) => {
-                Some(Message::Heartbeat { incarnation, version, time, sent, arrived: 0 }.encode())
+                Some(Message::Heartbeat { incarnation, version, time, sent, arrived: SteadyTime(0) }.encode())
             }
             (Self::HidesStarts, Message::Heartbeat { version, time, sent, arrived, .. }) => {
                 let incarnation = ReplicaId::new("any".into(), 1);

@@ -1,7 +1,7 @@
 //! An engine that keeps the shared log, and its faults.
 
 use quipu_crdt::NodeName;
-use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage};
+use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage, WalOffset};
 
 use crate::classes::Event;
 use crate::disk::Directory;
@@ -238,7 +238,7 @@ impl World {
     /// Returns the number of a site's last change that the shared log has.
     pub(crate) fn last_in_shared_log(&self, at: usize) -> u64 {
         let Place { site: Some(site), directory, .. } = &self.places[at] else { return 0 };
-        directory.last_before(site.known_to_shared_log().unwrap_or(0), site.store.id())
+        directory.last_before(site.known_to_shared_log().unwrap_or(WalOffset::ZERO).0, site.store.id())
     }
 
     /// Lets a new site join while all others are stopped.

@@ -131,7 +131,7 @@ impl World {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
                 let position = self.places[at].directory.wal.end();
-                self.escrow.unsaved.push(Sale { site: at, key, count, position });
+                self.escrow.unsaved.push(Sale { site: at, key, count, position: position.0 });
                 let left = self.escrow.left(key);
                 let others = self.escrow.waiting.values_mut().filter(|other| other.key == key);
                 others.for_each(|other| other.least = other.least.min(left - other.added));
@@ -161,7 +161,7 @@ impl World {
     /// Delivers the replies to buyers whose sales are on disk.
     pub(crate) fn hand_over_units(&mut self, at: usize) {
         let synced = self.places[at].directory.wal.synced();
-        let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced;
+        let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced.0;
         for sale in self.escrow.unsaved.extract_if(.., is_saved) {
             self.escrow.counts[sale.key].sold += sale.count;
         }

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
-use quipu_site::{Effect, Input, Now, ON_SHARED_LOG, Settings, Site, Wal as _};
+use quipu_site::{
+    Effect, Input, Now, ON_SHARED_LOG, Settings, Site, SteadyTime, Wal as _, WalOffset, WallTime,
+};
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
 use crate::classes::{Class, Clients, Event};
@@ -191,7 +193,10 @@ impl World {
     }
 
     pub(crate) fn clocks(&self, at: usize) -> Now {
-        Now { wall: self.now.saturating_add_signed(self.places[at].lead), steady: self.now }
+        Now {
+            wall: WallTime(self.now.saturating_add_signed(self.places[at].lead)),
+            steady: SteadyTime(self.now),
+        }
     }
 
     /// Starts a site. A damaged directory is replaced with an empty one, as the server's message says.
@@ -209,7 +214,7 @@ impl World {
             opened = place.directory.open(&place.name, incarnation, mode);
         }
         let mut opened = opened.expect("an empty directory is not damaged");
-        opened.store.set_time(wall);
+        opened.store.set_time(wall.0);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.recent.limit(RECENT);
         }
@@ -379,7 +384,7 @@ impl World {
             Effect::Snapshot(step) => {
                 if let Some((position, size)) = self.places[at].directory.save(step) {
                     self.acknowledge(at);
-                    self.step(at, Input::SnapshotSaved(position, size));
+                    self.step(at, Input::SnapshotSaved(WalOffset(position), size));
                 }
             }
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
@@ -387,7 +392,7 @@ impl World {
             Effect::Answer(number, outcome) if self.end_pipelined(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
-            Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position),
+            Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position.0),
             Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");
                 if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {

@@ -6,7 +6,7 @@ use super::Store;
 use crate::format::ELECTIONS;
 use crate::protocol::Result;
 use crate::types::Change;
-use crate::types::chain::{Chain, ELECTED, Position, Voter};
+use crate::types::chain::{Chain, ELECTED, Position, Term, Voter};
 
 /// The number of voters with which a chain begins. Its leader adds further ones.
 const FIRST_VOTERS: usize = 3;
@@ -39,7 +39,7 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
     }
     let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
-    store.decide(&Change::Chain(Chain { id, revision: 0, term: 0, voters }));
+    store.decide(&Change::Chain(Chain { id, revision: 0, term: Term::default(), voters }));
     Ok(())
 }
 
@@ -60,7 +60,7 @@ pub fn has_first_voters(store: &Store) -> bool {
 }
 
 /// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
-pub fn continue_chain(draft: &mut Store, term: u64, voters: Option<Vec<Voter>>) {
+pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
     let Some(chain) = draft.homes.latest_chain().cloned() else { return };
     let voters = voters.unwrap_or(chain.voters);
     draft.decide(&Change::Chain(Chain { revision: chain.revision + 1, term, voters, ..chain }));

@@ -3,7 +3,7 @@
 //! Each has a field in the reserved key, from the founding of its cluster or from the loss of the third voter,
 //! until its home is elected or an operator asks for a fixed one.
 
-/// The beginning of a field. The prefix follows. Format 6 began with only the field for all keys.
+/// The beginning of a field. The prefix follows. Format 6 has only the field for all keys.
 pub(super) const FIELD: &[u8] = b"\0elects";
 
 /// The reason for which a prefix waits for voters.

@@ -15,7 +15,7 @@ use super::fences::{Doubt, EPOCHS, Fences, old_token};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
 use crate::database::{RESERVED, key_at};
-use crate::format::SERIES;
+use crate::format::{SERIES, SUSPENSIONS};
 use crate::keyspace::Content;
 use crate::mode::Mode;
 use crate::types::chain::{Chain, ELECTED};
@@ -411,10 +411,11 @@ impl Store {
         all
     }
 
-    /// Makes a prefix wait for an elected home, or ends that with `None`.
+    /// Makes a prefix wait for an elected home, or ends that with `None`. A suspension needs format 7.
     pub fn await_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
         let field = [elections::FIELD, prefix].concat();
         match reason {
+            Some(AwaitedElection::Suspended) if self.format < SUSPENSIONS => {}
             Some(reason) => self.write_reserved(&field, reason.value()),
             None => self.remove_reserved(&field),
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::NodeName;
 
 use super::Store;
-use crate::format::MODES;
+use crate::format::LONG_NAMES;
 
 /// The beginning of the field for a long name. The name follows, and the value is empty.
 const FIELD: &[u8] = b"\0name ";
@@ -28,9 +28,9 @@ impl SiteNames {
         self.0.iter().fold(text.into(), |text, name| text.replace(NodeName::new(name).as_str(), name))
     }
 
-    /// Tells all sites the name of a store's site, if it is long, and all of them ignore unknown fields.
+    /// Tells all sites the name of a store's site, if it is long, and the format has such names.
     pub fn declare(store: &mut Store, name: &str) {
-        if name == store.id().node.as_str() || store.format < MODES {
+        if name == store.id().node.as_str() || store.format < LONG_NAMES {
             return;
         }
         let field = [FIELD, name.as_bytes()].concat();

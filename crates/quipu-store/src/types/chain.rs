@@ -1,5 +1,7 @@
 //! The chain: the incarnation that writes all decisions of an elected home, whichever site is the leader.
 
+use std::fmt;
+
 use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +16,7 @@ pub struct Chain {
     /// The number of states before this one.
     pub(crate) revision: u64,
     /// The term of the latest entry.
-    pub term: u64,
+    pub term: Term,
     /// The sites that elect the leader, and commit its entries.
     pub voters: Vec<Voter>,
 }
@@ -31,13 +33,37 @@ pub struct Voter {
     pub is_witness: bool,
 }
 
+/// The number of an election. A term has at most one leader. The default is the time before the first election.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Term(pub u64);
+
+impl Term {
+    /// Returns the following term, or `None` after the last one, which only a damaged message can name.
+    pub fn next(self) -> Option<Self> {
+        self.0.checked_add(1).map(Self)
+    }
+}
+
+impl fmt::Display for Term {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
 /// The place of an entry in a chain. The more up-to-date of two logs ends at the greater position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The term of the leader that has made the entry.
-    pub term: u64,
+    pub term: Term,
     /// The number of the entry's last change. Indexes grow, but are not consecutive.
     pub index: u64,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.term, self.index)
+    }
 }
 
 /// The encoding of a site's name, as its text.

@@ -1,5 +1,6 @@
 //! `MEMORY` about the server. `MEMORY USAGE` is a command of the store.
 
+use quipu_site::WalOffset;
 use quipu_store::DATABASES;
 
 use super::{OK, Response, Result, map};
@@ -77,7 +78,7 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
 pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.shards.iter_mut().for_each(|shard| shard.wal.free_frames(u64::MAX));
+    server.shards.iter_mut().for_each(|shard| shard.wal.free_frames(WalOffset::MAX));
     OK
 }
 

@@ -159,7 +159,7 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
     let ((host, port), state, offset) = match server.global.migration.following() {
         _ if shard.site.only_reads() => {
             let state = if shard.site.known_to_shared_log().is_some() { "connected" } else { "connect" };
-            (shard.upstream(), state, shard.wal.end())
+            (shard.upstream(), state, shard.wal.end().0)
         }
         Some(Following { source, progress, .. }) => {
             let state = match progress.stage() {
@@ -172,8 +172,8 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
         None => match sentinel::other_master(server, session.client())
             .filter(|_| server.tunables.has_replica_role)
         {
-            Some(master) => ((master.host, master.port), "connected", shard.wal.end()),
-            None => return Ok(array!["master", shard.wal.end(), array![]]),
+            Some(master) => ((master.host, master.port), "connected", shard.wal.end().0),
+            None => return Ok(array!["master", shard.wal.end().0, array![]]),
         },
     };
     Ok(array!["slave", host, port, state, offset])

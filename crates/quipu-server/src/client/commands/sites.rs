@@ -1,7 +1,7 @@
 //! Commands about the sites of the cluster.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_site::{ElectionStatus, Site};
+use quipu_site::{ElectionStatus, Site, WalOffset};
 use quipu_store::{ELECTED, Output, flag, move_home};
 
 use super::{Response, Result, array, integer, is, text, timeout};
@@ -88,7 +88,7 @@ pub(super) fn waitaof(server: &mut Server, session: &mut Session, range: u16, ar
         shard.request_commit();
     }
     if sites > 0 {
-        shard.site.syncs.request_elsewhere(position.max(1));
+        shard.site.syncs.request_elsewhere(position.max(WalOffset(1)));
         shard.notify_progress();
     }
     session.wait(shard, global, WaitFor::Synced { here, sites, position }, millis);

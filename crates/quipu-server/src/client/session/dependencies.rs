@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quipu_site::Wal;
+use quipu_site::{Wal, WalOffset};
 
 use crate::config::Config;
 use crate::registry::Outgoing;
@@ -15,14 +15,14 @@ pub(super) struct Dependencies {
     latest: Dependency,
     earlier: Vec<Dependency>,
     /// The range and the end of its WAL when the latest result of a home arrived.
-    decided: Option<(u16, u64)>,
+    decided: Option<(u16, WalOffset)>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Dependency {
     range: u16,
     /// The client's changes are before this position of the WAL.
-    written: u64,
+    written: WalOffset,
     needs_commit: bool,
 }
 
@@ -62,7 +62,8 @@ impl Dependencies {
                 shard.request_commit();
             }
             if let Some(replies) = replies {
-                let decided = self.decided.take_if(|(of, _)| *of == range).map_or(0, |(_, end)| end);
+                let decided =
+                    self.decided.take_if(|(of, _)| *of == range).map_or(WalOffset::ZERO, |(_, end)| end);
                 shard.hold_replies(config, replies, written, decided);
             }
         }
@@ -74,8 +75,12 @@ impl Dependencies {
     }
 
     /// Returns the position of a shard's WAL up to which other sites need it to have the client's changes.
-    pub(super) fn written(&self, shard: &Shard) -> u64 {
+    pub(super) fn written(&self, shard: &Shard) -> WalOffset {
         // A command that changed nothing has not made a frame.
-        if self.latest.range == shard.range() { self.latest.written.min(shard.wal.end()) } else { 0 }
+        if self.latest.range == shard.range() {
+            self.latest.written.min(shard.wal.end())
+        } else {
+            WalOffset::ZERO
+        }
     }
 }

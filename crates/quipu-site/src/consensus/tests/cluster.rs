@@ -133,7 +133,7 @@ impl TestCluster {
             let position = Position { term: raft.term(), index: previous.index + 1 + number % 3 };
             let frame =
                 [&host.plain_writes.to_le_bytes()[..], &number.to_le_bytes(), &vec![0; padding]].concat();
-            let time = host.now().wall - raft.lag();
+            let time = host.now().wall.before(raft.lag());
             assert!(
                 raft.propose(RaftEntry { position, previous, time, voters, frame: frame[..].into() }, host)
             );
@@ -319,10 +319,10 @@ impl TestCluster {
         if !raft.is_leader() {
             return;
         }
-        let earlier = self.leaders.insert(raft.term(), at);
+        let earlier = self.leaders.insert(raft.term().0, at);
         assert!(earlier.is_none_or(|earlier| earlier == at), "term {} has two leaders", raft.term());
         // A leader whose votes were delayed may lack the commits of later terms.
-        if earlier.is_none() && self.leaders.keys().last() == Some(&raft.term()) {
+        if earlier.is_none() && self.leaders.keys().last() == Some(&raft.term().0) {
             let mut unapplied = self.committed.iter().skip(self.sites[at].host.applied.len());
             let is_complete = unapplied.all(|entry| raft.open().any(|open| open == entry));
             assert!(is_complete, "the leader of term {} lacks a committed entry", raft.term());

@@ -5,6 +5,8 @@ use super::machine::{TIMEOUT, Written};
 use super::{A, B, C, D, E};
 use crate::protocol::{Ballot, RaftMessage};
 
+use quipu_store::Term;
+
 #[test]
 fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
     let faults: [fn(&mut TestCluster); 4] = [
@@ -21,7 +23,7 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
             cluster.campaign(A);
             cluster.run(800 + seed * 10);
             fault(&mut cluster);
-            cluster.run_until(2900, |cluster| cluster.committed.last().unwrap().position.term > 1);
+            cluster.run_until(2900, |cluster| cluster.committed.last().unwrap().position.term > Term(1));
         }
     }
 }
@@ -31,8 +33,15 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
 fn a_planted_double_vote_stops_at_an_assertion() {
     let mut cluster = TestCluster::led("vvv");
     let (candidate, last) = (cluster.raft(C).me, cluster.raft(C).position());
-    cluster
-        .with(B, |raft, host| raft.grant_vote(Ballot { candidate, term: 1, last, is_pre_vote: false }, host));
+    cluster.with(B, |raft, host| {
+        raft.grant_vote(Ballot { candidate, term: Term(1), last, is_pre_vote: false }, host);
+    });
+}
+
+#[test]
+#[should_panic(expected = "the term goes back from 1 to 0")]
+fn a_planted_earlier_term_stops_at_an_assertion() {
+    TestCluster::led("vvv").with(B, |raft, _| _ = raft.log.set_vote(Term(0), None));
 }
 
 #[test]
@@ -92,7 +101,7 @@ fn a_voter_without_a_link_to_the_leader_deposes_nobody_and_uses_a_relay() {
     let mut cluster = TestCluster::led("vvv");
     cluster.wires[A][C].is_silent = true;
     cluster.run(10_000);
-    assert_eq!((cluster.raft(C).term(), cluster.raft(C).leader()), (1, None));
+    assert_eq!((cluster.raft(C).term(), cluster.raft(C).leader()), (Term(1), None));
     assert_eq!(cluster.raft(C).route(), Some(cluster.name(B)));
     assert_eq!(cluster.raft(C).relayed_leader(), Some(cluster.name(A)));
     assert!(cluster.raft(C).hears_leader(cluster.name(B)));
@@ -164,7 +173,7 @@ fn a_vote_survives_a_checkpoint() {
         host.wal.extend(raft.checkpoint().into_iter().map(Written::Record));
     });
     let log = cluster.sites[A].host.start().log;
-    assert_eq!((log.term(), log.voted_for(), log.last()), (1, Some(cluster.sites[A].host.me), open));
+    assert_eq!((log.term(), log.voted_for(), log.last()), (Term(1), Some(cluster.sites[A].host.me), open));
     assert!(log.chain().is_some());
 }
 
@@ -183,7 +192,8 @@ fn a_vote_for_a_longer_log_does_not_count_after_that_log_was_lost() {
     cluster.partition(&[B]);
     let lost = cluster.propose(A);
     assert!(!cluster.elect(B));
-    let ballot = Ballot { candidate: cluster.sites[B].host.me, term: 2, last: lost, is_pre_vote: false };
+    let ballot =
+        Ballot { candidate: cluster.sites[B].host.me, term: Term(2), last: lost, is_pre_vote: false };
     let voter = cluster.sites[C].host.me;
     cluster.with(B, |raft, host| {
         raft.receive(voter.name, RaftMessage::Vote { voter, ballot, clock: None }, host);

@@ -4,7 +4,8 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Position, Rope, Voter};
 
 use crate::consensus::{Raft, RaftEntry, RaftHost, RaftLog, RaftOptions};
-use crate::protocol::{Now, RaftMessage};
+use crate::protocol::{Now, RaftMessage, SteadyTime, WallTime};
+use crate::wal::WalOffset;
 
 pub(super) const TIMEOUT: u64 = 1000;
 
@@ -104,7 +105,7 @@ impl Machine {
 
 impl RaftHost for Machine {
     fn now(&self) -> Now {
-        Now { wall: self.steady + self.skew, steady: self.steady }
+        Now { wall: WallTime(self.steady + self.skew), steady: SteadyTime(self.steady) }
     }
 
     fn random(&mut self, below: u64) -> u64 {
@@ -115,13 +116,13 @@ impl RaftHost for Machine {
         self.wal.push(Written::Record(record));
     }
 
-    fn sync(&mut self) -> u64 {
+    fn sync(&mut self) -> WalOffset {
         self.requested = self.wal.len();
-        self.requested as u64
+        WalOffset(self.requested as u64)
     }
 
-    fn synced(&self) -> u64 {
-        self.synced as u64
+    fn synced(&self) -> WalOffset {
+        WalOffset(self.synced as u64)
     }
 
     /// A frame begins with the number of plain writes that its author had seen.

@@ -1,12 +1,13 @@
 //! Acceptance and commits.
 
-use quipu_store::{Position, Rope};
+use quipu_store::{Position, Rope, Term};
 
 use super::cluster::TestCluster;
 use super::machine::Written;
 use super::{A, B, C, D, E};
 use crate::consensus::stream::{MAX_HELD_BYTES, MAX_OPEN_BYTES};
 use crate::consensus::{RaftEntry, RaftLog};
+use crate::protocol::WallTime;
 
 #[test]
 fn a_follower_of_three_commits_after_one_message_delay() {
@@ -176,8 +177,8 @@ fn open_and_held_entries_are_limited_in_bytes() {
 #[test]
 fn a_leader_resigns_instead_of_proposing_an_entry_that_does_not_follow() {
     let mut cluster = TestCluster::scripted("vvv");
-    let (position, previous) = (Position { term: 1, index: 100 }, Position::default());
-    let entry = RaftEntry { position, previous, time: 0, voters: None, frame: Rope::default() };
+    let (position, previous) = (Position { term: Term(1), index: 100 }, Position::default());
+    let entry = RaftEntry { position, previous, time: WallTime(0), voters: None, frame: Rope::default() };
     assert!(!cluster.with(A, |raft, host| raft.propose(entry, host)));
     assert_eq!(cluster.leader(), None);
 }
@@ -214,4 +215,16 @@ fn a_partly_written_checkpoint_loses_no_entry() {
         checkpoint.iter().chain(&checkpoint[..2]).for_each(|record| log.replay(record, applied).unwrap());
         assert_eq!(log.last(), positions[2]);
     }
+}
+
+#[test]
+#[should_panic(expected = "replaces a committed one")]
+fn a_planted_truncation_of_a_committed_entry_stops_at_an_assertion() {
+    let mut cluster = TestCluster::led("vvv");
+    cluster.propose(A);
+    cluster.with(A, |raft, _| {
+        let committed = raft.open().last().unwrap().clone();
+        raft.log.commit(committed.position);
+        _ = raft.log.append(committed);
+    });
 }

@@ -1,7 +1,7 @@
 //! Random faults, and damaged input. A failure prints its seed. `QUIPU_RAFT_SEEDS` sets the number of runs.
 
 use fastrand::Rng;
-use quipu_store::Position;
+use quipu_store::{Position, Term};
 
 use super::A;
 use super::cluster::TestCluster;
@@ -164,7 +164,7 @@ fn damaged_records_cause_no_panic() {
         for written in &cluster.sites[A].host.wal {
             if let Written::Record(record) = written {
                 let bytes = if rng.bool() { damage(record, &mut rng) } else { record.to_vec() };
-                _ = log.replay(&bytes, Position { term: 1, index: rng.u64(..10) });
+                _ = log.replay(&bytes, Position { term: Term(1), index: rng.u64(..10) });
                 _ = log.checkpoint();
             }
         }

@@ -1,6 +1,6 @@
 //! Two sites and a witness, which is `C`.
 
-use quipu_store::Position;
+use quipu_store::{Position, Term};
 
 use super::cluster::TestCluster;
 use super::machine::TIMEOUT;
@@ -18,7 +18,7 @@ fn the_witness_is_not_used_while_the_other_site_keeps_up() {
     }
     assert_eq!(cluster.sites[C].host.wal.len(), written);
     cluster.kill(A);
-    cluster.run_until(3000, |cluster| cluster.committed.last().unwrap().position.term == 2);
+    cluster.run_until(3000, |cluster| cluster.committed.last().unwrap().position.term == Term(2));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn the_witness_learns_no_position_that_the_leader_can_lose() {
 fn the_witness_refuses_a_position_of_an_earlier_term() {
     let mut cluster = TestCluster::scripted("vvw");
     assert!(cluster.elect(B));
-    let (from, position) = (cluster.name(A), Position { term: 1, index: 100 });
+    let (from, position) = (cluster.name(A), Position { term: Term(1), index: 100 });
     cluster.with(C, |raft, host| raft.receive(from, RaftMessage::Witness(position), host));
     assert_eq!(cluster.raft(C).position(), Position::default());
 }

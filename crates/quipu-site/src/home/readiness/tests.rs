@@ -3,6 +3,7 @@
 use quipu_store::{FORMAT, Frame, Store};
 use serde_bytes::Bytes;
 
+use crate::protocol::{SteadyTime, WallTime};
 use crate::testing::{self, Host, write};
 use crate::{Hello, HomeState, Input, Message, Now, Settings};
 
@@ -38,7 +39,7 @@ impl Host {
     }
 
     fn decides_after(&mut self, millis: u64) -> bool {
-        self.at(self.now.wall + millis).step(Input::Tick);
+        self.at((self.now.wall + millis).0).step(Input::Tick);
         self.is_here(&self.place_of(b"k", quipu_store::Mode::Decisions))
     }
 
@@ -47,7 +48,7 @@ impl Host {
         let hello =
             Hello { site: other.id().node.to_string(), incarnation: other.id(), ..self.hello(0, Vec::new()) };
         self.link(&hello).unwrap();
-        self.hear(other.id(), &other.version(), self.now.wall);
+        self.hear(other.id(), &other.version(), self.now.wall.0);
     }
 
     fn receive_frames(&mut self, frames: &[Frame]) {
@@ -137,7 +138,7 @@ fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
     let (mut paris, mut tokyo) = (store("paris", 3, &backup), Host::start("tokyo", &backup, &[], true));
     tokyo.hear_of(&paris);
     assert!(!tokyo.decides_after(0));
-    paris.set_time(tokyo.now.wall);
+    paris.set_time(tokyo.now.wall.0);
     paris.set_home(b"", "tokyo", false);
     tokyo.receive_frames(&paris.take_frames().collect::<Vec<_>>());
     assert!(tokyo.decides_after(0));
@@ -168,8 +169,10 @@ fn exchange(paris: &mut Host, tokyo: &mut Host) {
 #[test]
 fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     // The clock of tokyo is ahead, so it has to wait before it decides.
-    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)]
-        .map(|(name, wall)| Host { now: Now { wall, steady: 10_000 }, ..Host::new(name) });
+    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
+        now: Now { wall: WallTime(wall), steady: SteadyTime(10_000) },
+        ..Host::new(name)
+    });
     paris.connect(&mut tokyo);
     exchange(&mut paris, &mut tokyo);
     paris.store.set_home(b"", "tokyo", false);

@@ -69,6 +69,13 @@ impl Cluster {
     }
 }
 
+/// Drops the whole WAL of a site, as after a snapshot.
+fn drop_wal(host: &mut Host) {
+    let end = host.wal.end();
+    host.step(Input::SnapshotSaved(end, Some(0)));
+    host.wal.memory = MemoryWal { begin: end, frames: Vec::new() };
+}
+
 #[test]
 fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
     for seed in 0..6 {
@@ -86,7 +93,7 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
         }
         cluster.run(20, HALVES, false);
         for host in &mut cluster.sites {
-            host.wal.memory = MemoryWal { begin: host.wal.end(), frames: Vec::new() };
+            drop_wal(host);
         }
         increments += cluster.run(150, |_, _| true, true);
         cluster.run(100, |_, _| true, false);
@@ -108,7 +115,7 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
     let increments = cluster.run(10, HALVES, true);
     cluster.run(20, HALVES, false);
     for host in &mut cluster.sites[2..] {
-        host.wal.memory = MemoryWal { begin: host.wal.end(), frames: Vec::new() };
+        drop_wal(host);
     }
     cluster.run(100, |one, other| one + other == 5, false);
     assert!(cluster.sites[3].snapshots.rejoin.diverged(&cluster.sites[3].peers).eq(["oslo".into()]));

@@ -8,8 +8,11 @@ use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
 use super::cluster::{Action, Cluster};
+use super::flushes::{Flushes, Kind, PLAIN_SET, STRONG_SET};
 use super::jobs::Jobs;
 use super::locks::Locks;
+use super::memory::{CACHE_TTL, CACHES};
+use super::nemesis::Fault;
 use crate::clients::text;
 use crate::strong::{LIST, Logs, STRING, values};
 
@@ -26,6 +29,7 @@ const LONG_TTL: i64 = 1_000_000;
 const RUN: &str = "return\tredis.call(ARGV[1],KEYS[1],unpack(ARGV,2))";
 const IF_HOLDER: &str =
     "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
+const INCREMENT: &str = "redis.call('INCR',KEYS[1])\treturn\tredis.call('PEXPIRE',KEYS[1],ARGV[1])";
 const READ_CLOCK: &str = "redis.call('SET',KEYS[1],1,'NX','PX',ARGV[1])\treturn\tredis.call('PTTL',KEYS[1])";
 
 /// Something that a client does.
@@ -57,6 +61,11 @@ pub(super) enum Work {
     Watch,
     /// Increments a counter with a plain write, and reads it in a script.
     Count,
+    /// Changes a key with a TTL, with a plain write or in a script.
+    Cache,
+    /// Adds a member to a set in the database that is flushed, with a plain write or a strong one.
+    Add,
+    Flush,
 }
 
 /// The state of all clients.
@@ -71,6 +80,7 @@ pub(super) struct Clientele {
     pub(super) work: &'static [Work],
     pub(super) jobs: Jobs,
     pub(super) locks: Locks,
+    pub(super) flushes: Flushes,
     pub(super) logs: Logs,
     /// The contents of the scripted log that plain reads have shown.
     pub(super) peeked: BTreeSet<Vec<usize>>,
@@ -102,6 +112,8 @@ enum Purpose {
     Watch(usize),
     /// The reply is at least this number.
     Count(i64),
+    /// The command with this number in the database that is flushed.
+    Flushed(usize),
     /// The command must succeed, whatever its reply.
     Other,
     /// The command may fail.
@@ -171,7 +183,18 @@ impl Cluster {
 
     pub(super) fn work(&mut self, at: usize, work: Work) {
         self.set_time(at);
+        // A full site refuses most commands before they reach a home.
+        if self.site(at).refusal(true).is_some() && !matches!(work, Work::Pop | Work::Peek | Work::Flush) {
+            return;
+        }
+
         match work {
+            Work::Cache => self.use_cache(at),
+            Work::Add => {
+                let kind = self.draw(&[Kind::StrongAddition, Kind::PlainAddition]);
+                self.use_flushed(at, kind);
+            }
+            Work::Flush => self.use_flushed(at, Kind::Flush),
             Work::Push => self.push(at),
             Work::Pop => {
                 let line = self.draw(&["LPOP queue", "RPOP queue", "LPOP active", "SPOP set"]);
@@ -288,6 +311,30 @@ impl Cluster {
         self.write(at, &line);
     }
 
+    fn use_cache(&mut self, at: usize) {
+        let key = self.draw(&CACHES);
+        if self.rng.bool() {
+            self.write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
+        } else {
+            self.submit(at, Purpose::Other, &[&format!("EVAL {INCREMENT} 1 {key} {CACHE_TTL}")]);
+        }
+    }
+
+    pub(super) fn use_flushed(&mut self, at: usize, kind: Kind) {
+        let incarnation = self.site(at).store.id();
+        let number = self.clients.flushes.invoke(kind, incarnation);
+        let line = match kind {
+            Kind::Flush if self.profile.flushed == 0 => "FLUSHALL".to_owned(),
+            Kind::Flush => "FLUSHDB".to_owned(),
+            Kind::StrongAddition => format!("SADD {STRONG_SET} {number}"),
+            Kind::PlainAddition => format!("SADD {PLAIN_SET} {number}"),
+        };
+        self.submit(at, Purpose::Flushed(number), &[&line]);
+        if kind == Kind::Flush {
+            self.count("flushes");
+        }
+    }
+
     fn use_stream(&mut self, at: usize) {
         if self.rng.bool() {
             return self.submit(
@@ -397,6 +444,7 @@ impl Cluster {
     /// Runs commands at their home: at once if that is this site, and otherwise as a request.
     fn submit(&mut self, at: usize, purpose: Purpose, lines: &[&str]) {
         let is_transaction = matches!(purpose, Purpose::Watch(_));
+        let database = if matches!(purpose, Purpose::Flushed(_)) { self.profile.flushed } else { 0 };
         let place = if is_transaction {
             self.site(at).place_of(b"number", Mode::Decisions)
         } else {
@@ -406,7 +454,7 @@ impl Cluster {
         let (now, site) = (self.clocks(at), self.site(at));
         let watched = is_transaction.then(|| vec![(ByteBuf::from("number"), site.watch_digest(b"number"))]);
         let commands = lines.iter().map(|line| line.split(' ').map(ByteBuf::from).collect()).collect();
-        let task = Task { key: ByteBuf::from(key), commands, watched, ..Task::default() };
+        let task = Task { key: ByteBuf::from(key), database, commands, watched, ..Task::default() };
         let sources =
             task.sources().into_iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
         let request = Request { purpose, incarnation: site.store.id(), since: self.now, sources };
@@ -416,7 +464,7 @@ impl Cluster {
         let replies = if !request.sources.is_empty() {
             self.site(at).wait(task, now).map(|reply| decode(&reply))
         } else if self.site(at).is_here(&place) {
-            let replies = lines.iter().map(|line| self.call(at, line)).collect();
+            let replies = lines.iter().map(|line| self.call_in(at, database, line)).collect();
             Ok(if is_transaction { vec![Reply::Array(replies)] } else { replies })
         } else if let Ok(number) = self.site(at).ask(task, now) {
             Err(number)
@@ -459,10 +507,16 @@ impl Cluster {
         self.note_wait(at, request, true);
         // A blocked client whose time was over gets an empty reply.
         replies.resize(replies.len().max(1), Reply::Null);
-        let (now, Clientele { jobs, locks, logs, numbers, .. }) = (self.now, &mut self.clients);
+        let may_be_full = self.profile.faults.contains(&Fault::FillMemory);
+        let (now, Clientele { jobs, locks, flushes, logs, numbers, .. }) = (self.now, &mut self.clients);
         let result = match (purpose, &replies[0]) {
             (Purpose::Operate, _) => Ok(()),
+            (_, Reply::Error(error)) if error.starts_with("OOM") && may_be_full => Ok(()),
             (_, Reply::Error(error)) => Err(format!("{purpose:?} at s{at} fails: {error}")),
+            (Purpose::Flushed(number), Reply::Integer(1) | Reply::Status(_)) => {
+                flushes.complete(*number);
+                Ok(())
+            }
             (Purpose::Pop, reply) => jobs.receive(*incarnation, reply),
             (Purpose::Lock(client), Reply::Status(_)) => {
                 locks.hold(*client, *since, now).and_then(|()| self.check_token(at, *client, *since))
@@ -489,6 +543,9 @@ impl Cluster {
     fn fail(&mut self, at: usize, request: &Request, is_refused: bool) {
         self.count("errors");
         self.note_wait(at, request, false);
+        if let (Purpose::Flushed(number), true) = (&request.purpose, is_refused) {
+            self.clients.flushes.refuse(*number);
+        }
         if let (Purpose::Accesses(indexes, _), true) = (&request.purpose, is_refused) {
             for index in indexes {
                 self.clients.logs.refuse(*index);

@@ -6,9 +6,9 @@ use std::num::NonZeroU64;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
     Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site, SnapshotStep,
-    Wal as _,
+    SteadyTime, Wal as _, WalOffset, WallTime,
 };
-use quipu_store::{Database, Replies, Reply};
+use quipu_store::{Replies, Reply};
 
 use super::Tally;
 use super::clients::Clientele;
@@ -83,11 +83,15 @@ pub(super) struct Machine {
     /// The wall clock's lead over the world's time.
     lead: u64,
     /// The position up to which the checks have seen the WAL, and that before which it was trimmed.
-    checked: u64,
-    trimmed: u64,
+    checked: WalOffset,
+    trimmed: WalOffset,
     /// The incarnation as of the latest step.
     incarnation: Option<ReplicaId>,
     is_behind: bool,
+    /// True from a failed sync to the next one that succeeds.
+    has_disk_error: bool,
+    /// True while the disk fails at random.
+    pub(super) is_disk_failing: bool,
 }
 
 /// Something that happens at a certain time. Numbers of machines are their indexes.
@@ -111,6 +115,8 @@ pub(super) enum Duty {
     OfferRoom(usize),
     Connect(usize),
     Resume,
+    RepairDisk,
+    FreeMemory,
 }
 
 impl Cluster {
@@ -220,7 +226,7 @@ impl Cluster {
             site.note_behind();
         }
         (machine.process, machine.has_power, machine.started) = (machine.process + 1, true, self.now);
-        (machine.checked, machine.trimmed) = (machine.directory.wal.end(), 0);
+        (machine.checked, machine.trimmed) = (machine.directory.wal.end(), WalOffset::ZERO);
         let (id, lead) = (site.store.id(), machine.lead);
         machine.site = Some(site);
         self.trace(|| format!("s{at} starts as {id}, with a clock {lead} ms ahead"));
@@ -232,6 +238,8 @@ impl Cluster {
         let machine = &mut self.machines[at];
         machine.site = None;
         machine.directory.end_process();
+        machine.repair_disk();
+        machine.has_disk_error = false;
         (machine.process, machine.paused_until, machine.incarnation) = (machine.process + 1, 0, None);
         self.close_links(at);
         self.nats.end_session(at);
@@ -289,9 +297,16 @@ impl Cluster {
 
     /// Runs a command on the store of a site. The caller commits its changes.
     pub(super) fn call(&mut self, at: usize, line: &str) -> Reply {
+        self.call_in(at, 0, line)
+    }
+
+    /// Runs a command in the database with this number.
+    pub(super) fn call_in(&mut self, at: usize, database: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        quipu_store::execute(&mut self.site(at).store, Database::STORED, &args, &mut replies);
+        let store = &mut self.site(at).store;
+        let database = store.database(database).expect("the format has databases");
+        quipu_store::execute(store, database, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 
@@ -307,7 +322,7 @@ impl Cluster {
 
     pub(super) fn clocks(&self, at: usize) -> Now {
         let Machine { lead, started, .. } = self.machines[at];
-        Now { wall: EPOCH + self.now + lead, steady: self.now - started + 1 }
+        Now { wall: WallTime(EPOCH + self.now + lead), steady: SteadyTime(self.now - started + 1) }
     }
 
     /// Returns the machine of a site.
@@ -345,9 +360,14 @@ impl Cluster {
             }
             Action::Process(at, _, Duty::Tick) => self.tick(at),
             Action::Process(at, _, Duty::EndSync) => {
-                self.machines[at].directory.end_sync();
+                self.machines[at].has_disk_error = !self.machines[at].directory.end_sync();
+                if self.machines[at].has_disk_error {
+                    self.count("failed syncs");
+                }
                 self.note_synced(at);
             }
+            Action::Process(at, _, Duty::RepairDisk) => self.machines[at].repair_disk(),
+            Action::Process(at, _, Duty::FreeMemory) => self.step(at, Input::Full(false)),
             Action::Process(at, _, Duty::NoteSynced) => self.note_synced(at),
             Action::Process(at, _, Duty::SaveChunk) => self.save_chunk(at),
             Action::Process(at, _, Duty::OfferRoom(to)) => self.offer_room(at, to),
@@ -382,12 +402,16 @@ impl Cluster {
         self.assign(at, TICK, Duty::Tick);
         self.end_silent_links(at);
         self.set_time(at);
+        let Machine { directory, has_disk_error, .. } = &mut self.machines[at];
+        *has_disk_error &= directory.wal.synced() < directory.wal.end();
+        let is_unwritable = *has_disk_error;
+        self.site(at).note_unwritable(is_unwritable);
         self.step(at, Input::Tick);
         // The server syncs about once a second in any case.
-        if self.rng.u8(..10) == 0 {
+        if self.rng.u8(..10) == 0 || is_unwritable {
             self.begin_sync(at);
         }
-        if self.machines[at].is_behind && !self.site(at).is_behind() {
+        if self.machines[at].is_behind && !self.machines[at].is_disk_failing && !self.site(at).is_behind() {
             self.machines[at].is_behind = false;
             self.machines[at].directory.note_caught_up();
         }
@@ -431,7 +455,7 @@ impl Cluster {
                     self.count("snapshots with open entries");
                 }
                 if let Some((position, size)) = self.machines[at].directory.save(step) {
-                    self.drive(at, Input::SnapshotSaved(position, size));
+                    self.drive(at, Input::SnapshotSaved(WalOffset(position), size));
                     // The end of a snapshot has synced the WAL.
                     self.assign(at, 0, Duty::NoteSynced);
                 } else {
@@ -442,7 +466,7 @@ impl Cluster {
             Effect::DropWalBefore(position) => {
                 let machine = &mut self.machines[at];
                 if std::mem::replace(&mut machine.trimmed, position) != position {
-                    machine.directory.drop_wal_before(position.min(machine.checked));
+                    machine.directory.drop_wal_before(position.min(machine.checked).0);
                 }
             }
             Effect::SharedLog(request) => engine::ask(self, at, request),
@@ -516,6 +540,11 @@ impl Cluster {
 }
 
 impl Machine {
+    fn repair_disk(&mut self) {
+        self.directory.set_failing(0);
+        self.is_disk_failing = false;
+    }
+
     fn new(at: usize, role: Role, lead: u64) -> Self {
         Self {
             name: NodeName::new(&format!("s{at}")),
@@ -528,10 +557,12 @@ impl Machine {
             stalled_until: 0,
             started: 0,
             lead,
-            checked: 0,
-            trimmed: 0,
+            checked: WalOffset(0),
+            trimmed: WalOffset(0),
             incarnation: None,
             is_behind: false,
+            has_disk_error: false,
+            is_disk_failing: false,
         }
     }
 }

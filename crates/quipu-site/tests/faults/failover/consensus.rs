@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{Ballot, Site};
-use quipu_store::{ELECTED, Frame, Voter, results_of};
+use quipu_store::{ELECTED, Frame, Term, Voter, results_of};
 
 /// The history of all chains.
 #[derive(Default)]
@@ -14,7 +14,7 @@ pub(super) struct Consensus {
     /// The requests that these entries answer.
     answered: BTreeSet<(ReplicaId, u64)>,
     /// The leader of each term of each chain, and its process.
-    leaders: BTreeMap<(ReplicaId, u64), (NodeName, u64)>,
+    leaders: BTreeMap<(ReplicaId, Term), (NodeName, u64)>,
     /// The latest vote that has left each directory, and its chain.
     votes: BTreeMap<u64, (ReplicaId, Ballot)>,
 }
@@ -56,7 +56,7 @@ impl Consensus {
     }
 
     /// Notes the state of a site. Returns its term if it has just become the leader.
-    pub(super) fn note_state(&mut self, site: &Site, process: u64) -> Result<Option<u64>, String> {
+    pub(super) fn note_state(&mut self, site: &Site, process: u64) -> Result<Option<Term>, String> {
         let (name, Some((term, is_leader))) = (site.name(), site.leadership()) else { return Ok(None) };
         // A witness has no chain in its store.
         let chain = site.store.homes.chain().map(|chain| chain.id);

@@ -5,6 +5,9 @@ use quipu_store::{Reply, digest};
 
 use super::clients::{QUEUES, SCRIPTED, Work};
 use super::cluster::{Action, Cluster, TICK};
+use super::flushes::{Kind, PLAIN_SET, STRONG_SET};
+use super::memory::CACHES;
+use crate::clients::text;
 use crate::strong::{LIST, STRING, read_command, values};
 
 /// The longest time that a cluster without faults may need for one step towards its rest, in milliseconds.
@@ -113,7 +116,13 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
     undecided.retain(|at| !cluster.clients.waits.iter().any(|wait| wait.at == *at && wait.is_answered));
     for at in &undecided {
         if cluster.clients.unanswered().all(|(site, _)| site != *at) {
-            cluster.work(*at, Work::Script);
+            if cluster.profile.flushed == 0 {
+                // A late `FLUSHALL` could still remove a log.
+                cluster.set_time(*at);
+                cluster.use_flushed(*at, Kind::StrongAddition);
+            } else {
+                cluster.work(*at, Work::Script);
+            }
         }
     }
     ensure(undecided.is_empty(), || format!("nothing is decided for the sites {undecided:?}"))
@@ -178,15 +187,33 @@ fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
     })
 }
 
+/// Returns the members of the sets that are flushed, in order.
+fn flush_survivors(cluster: &mut Cluster, at: usize) -> Vec<usize> {
+    let line = format!("SUNION {STRONG_SET} {PLAIN_SET}");
+    let Reply::Array(members) = cluster.call_in(at, cluster.profile.flushed, &line) else {
+        panic!("{line} fails at s{at}")
+    };
+    let number = |member| text(member).and_then(|text| text.parse().ok()).expect("a number");
+    let mut numbers: Vec<usize> = members.into_iter().map(number).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
 fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     for at in members(cluster) {
-        for key in KEYS {
+        for key in KEYS.into_iter().chain(CACHES) {
             let digests = [0, at].map(|at| digest(&mut cluster.site(at).store, key.as_bytes()));
             ensure(digests[0] == digests[1], || format!("{key} differs between s0 and s{at}"))?;
         }
     }
     let left = Reply::Array(QUEUES.map(|line| cluster.call(0, line)).into());
     let alive: Vec<_> = members(cluster).into_iter().map(|at| cluster.site(at).store.id()).collect();
+    for at in members(cluster) {
+        let left = flush_survivors(cluster, at);
+        ensure(left == flush_survivors(cluster, 0), || format!("flushes leave other members at s{at}"))?;
+        cluster.clients.flushes.check(&left, &alive)?;
+    }
+
     let version = cluster.site(0).store.version();
     cluster.clients.jobs.check(&left, &version, &alive)?;
     let [scripted, list, string, numbers] =

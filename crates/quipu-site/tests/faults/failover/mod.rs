@@ -5,7 +5,8 @@
 //!
 //! - `profiles.rs`: the classes of runs. `cluster.rs`: the agenda, and the sites on their machines.
 //! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.
-//! - `consensus.rs`, `jobs.rs`, `locks.rs`: the checks during a run. `ending.rs`: those after it.
+//! - `consensus.rs`, `jobs.rs`, `locks.rs`, `flushes.rs`: the checks during a run. `ending.rs`: those after it.
+//! - `memory.rs`: caches, and their eviction.
 //! - `gaps.rs`: single faults, and how long clients wait after them.
 //! - `traps.rs`: sequences of faults that chance rarely finds.
 
@@ -16,10 +17,12 @@ mod cluster;
 mod consensus;
 mod ending;
 mod engine;
+mod flushes;
 mod gaps;
 mod jobs;
 mod links;
 mod locks;
+mod memory;
 mod nemesis;
 mod profiles;
 mod traps;
@@ -31,7 +34,7 @@ use cluster::Cluster;
 use profiles::Profile;
 
 /// The number of seeds in an ordinary run of a class.
-const SEEDS: u64 = 28;
+const SEEDS: u64 = 34;
 
 /// The time for which faults happen in a run, in milliseconds.
 const FAULTY_TIME: u64 = 4000;

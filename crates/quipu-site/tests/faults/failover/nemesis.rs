@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_site::{Role, Wal as _};
+use quipu_site::{Role, Wal as _, WalOffset};
 use quipu_store::{ELECTED, Voter};
 
 use super::cluster::{Action, Cluster, Duty, Volume};
@@ -24,6 +24,12 @@ pub(super) enum Fault {
     Stall,
     /// No disk completes a sync for a while.
     StallAll,
+    /// Half of the disk's syncs fail for a while.
+    FailDisk,
+    /// The site frees its draft, and evicts keys with a TTL.
+    Evict,
+    /// The site's memory is full for a while, and it may evict nothing.
+    FillMemory,
     /// The way to one other site is cut, in one direction or both.
     Cut,
     Isolate,
@@ -74,7 +80,7 @@ struct CleanStop {
     /// The time at which the present phase ends in any case.
     deadline: u64,
     /// The end of the WAL after the hand-over. It is `None` while requests are drained.
-    handed_over: Option<u64>,
+    handed_over: Option<WalOffset>,
     downtime: Option<u64>,
 }
 
@@ -209,6 +215,13 @@ impl Cluster {
                 let end = self.now + self.rng.u64(..2000);
                 self.machines.iter_mut().for_each(|machine| machine.stalled_until = end);
             }
+            Fault::FailDisk => {
+                self.machines[at].directory.set_failing(2);
+                self.machines[at].is_disk_failing = true;
+                self.assign(at, downtime, Duty::RepairDisk);
+            }
+            Fault::Evict => self.evict(at),
+            Fault::FillMemory => self.fill_memory(at, downtime),
             Fault::Cut => {
                 let directions = [(at, other), (other, at)];
                 let count = self.rng.usize(1..=2);

@@ -34,6 +34,8 @@ pub(super) struct Profile {
     /// The faults that hit a site right after it has voted or won, and their chance in percent.
     pub(super) hits: (&'static [Fault], u8),
     pub(super) work: &'static [Work],
+    /// The database that clients flush. For 0 they call `FLUSHALL`, so they can do no other work.
+    pub(super) flushed: usize,
     /// The average time between two commands.
     pub(super) interval: u64,
 }
@@ -64,7 +66,12 @@ const EVERYTHING: &[Work] = &[
     Peek,
     Watch,
     Count,
+    Cache,
+    Add,
+    Add,
+    Flush,
 ];
+const FLUSHES: &[Work] = &[Add, Add, Add, Add, Add, Add, Flush];
 
 pub(super) const USUAL: Profile = Profile {
     name: "three sites",
@@ -79,11 +86,13 @@ pub(super) const USUAL: Profile = Profile {
     trap: None,
     faults: &[
         Kill, PowerCut, Blackout, Cut, Isolate, Split, Heal, Heal, Reset, Congest, Pause, Stall, HandOver,
+        FailDisk, Evict,
     ],
     pause: (100, 1000),
     downtimes: &[20, 300, 2000],
     hits: (&[Kill, PowerCut, Isolate], 20),
     work: EVERYTHING,
+    flushed: 1,
     interval: 50,
 };
 
@@ -103,7 +112,23 @@ const TRAPPED: Profile = Profile { timeouts: &[400, 1000], latencies: &[10], syn
 const ON_SHARED_LOG: Profile =
     Profile { name: "a shared log", uses_shared_log: true, latencies: &[1, 10], ..USUAL };
 
-pub(super) const THREE_VOTERS: [Profile; 14] = [
+const FULL: Profile = Profile {
+    name: "full memory",
+    faults: &[Evict, Evict, Evict, Evict, FillMemory, Kill, Isolate, Heal, Stall, HandOver],
+    pause: (20, 400),
+    work: &[Cache, Cache, Cache, Lock, Extend, Push, Push, Pop, BlockingPop, Script, Add, Flush],
+    ..USUAL
+};
+
+const FAILING: Profile = Profile {
+    name: "disk errors",
+    faults: &[FailDisk, FailDisk, FailDisk, PowerCut, Blackout, Kill, Isolate, Heal],
+    ..USUAL
+};
+
+const FLUSHING: Profile = Profile { name: "FLUSHALL", work: FLUSHES, flushed: 0, ..USUAL };
+
+pub(super) const THREE_VOTERS: [Profile; 17] = [
     USUAL,
     STORM,
     Profile { name: "jobs", work: JOBS, ..USUAL },
@@ -142,6 +167,9 @@ pub(super) const THREE_VOTERS: [Profile; 14] = [
     Profile { name: "an inherited entry", trap: Some(traps::inherited_entry), ..TRAPPED },
     Profile { name: "a stale candidate", trap: Some(traps::stale_candidate), ..TRAPPED },
     Profile { name: "a lost past", trap: Some(traps::lost_past), ..TRAPPED },
+    FULL,
+    FAILING,
+    FLUSHING,
 ];
 
 const RESTORES: &[Fault] =
@@ -149,7 +177,7 @@ const RESTORES: &[Fault] =
 
 const WITNESSED: Profile = Profile { name: "a witness", roles: &[Voter, Voter, Witness], ..USUAL };
 
-pub(super) const OTHER_VOTERS: [Profile; 13] = [
+pub(super) const OTHER_VOTERS: [Profile; 16] = [
     Profile { name: "five voters", roles: &[Voter; 5], ..USUAL },
     Profile { name: "two sites without a vote", roles: &[Voter, Voter, Voter, NonVoter, NonVoter], ..USUAL },
     Profile { name: "restores of three sites", faults: RESTORES, ..USUAL },
@@ -187,6 +215,9 @@ pub(super) const OTHER_VOTERS: [Profile; 13] = [
     },
     Profile { name: "two removals", roles: &[Voter; 5], trap: Some(traps::two_removals), ..TRAPPED },
     Profile { name: "changes in two terms", roles: &[Voter; 5], trap: Some(traps::rival_changes), ..TRAPPED },
+    Profile { name: "a witness and full memory", roles: WITNESSED.roles, ..FULL },
+    Profile { name: "a witness and disk errors", roles: WITNESSED.roles, ..FAILING },
+    Profile { name: "FLUSHALL and restores", roles: &[Voter; 4], faults: RESTORES, ..FLUSHING },
 ];
 
 const SWITCHING: Profile = Profile {
@@ -197,7 +228,7 @@ const SWITCHING: Profile = Profile {
     ..USUAL
 };
 
-pub(super) const SWITCHES: [Profile; 5] = [
+pub(super) const SWITCHES: [Profile; 7] = [
     SWITCHING,
     Profile {
         name: "hand-overs",
@@ -215,7 +246,14 @@ pub(super) const SWITCHES: [Profile; 5] = [
     Profile {
         name: "switches and power cuts",
         syncs_always: true,
-        faults: &[Switch, Switch, PowerCut, Blackout, Isolate, Heal, Heal],
+        faults: &[Switch, Switch, PowerCut, Blackout, FailDisk, Isolate, Heal, Heal],
         ..SWITCHING
     },
+    Profile {
+        name: "switches and full memory",
+        faults: &[Switch, Switch, Evict, Evict, FillMemory, HandOver, Kill],
+        work: FULL.work,
+        ..SWITCHING
+    },
+    Profile { name: "switches and FLUSHALL", work: FLUSHES, flushed: 0, ..SWITCHING },
 ];

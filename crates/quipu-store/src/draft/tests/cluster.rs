@@ -5,6 +5,7 @@ use quipu_crdt::{NodeName, ReplicaId, Text, wire};
 
 use crate::store::chain::continue_chain;
 use crate::testing::{frames_of, id, ok, restored, say, store_at};
+use crate::types::chain::Term;
 use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
 
 pub(super) const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
@@ -68,7 +69,7 @@ impl Cluster {
         self.draft.set_lag(lag);
         self.draft.set_time(self.wall(site));
         let term = self.term;
-        self.decide(|draft, _| continue_chain(draft, term, None));
+        self.decide(|draft, _| continue_chain(draft, Term(term), None));
     }
 
     /// Runs a batch in the draft, and seals its frame.

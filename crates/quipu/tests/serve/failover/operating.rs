@@ -5,7 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{
-    Voters, add_jobs, decided, field, quipu, try_quipu, until_field, until_logged, wait_for, with_workers,
+    NAMES, Voters, add_jobs, decided, field, quipu, try_quipu, until_field, until_logged, wait_for,
+    with_workers,
 };
 use crate::process::Process;
 use crate::settings::refusal;
@@ -265,4 +266,30 @@ fn a_list_of_two_voters_is_reported() {
     voters.restart(2);
     let problem = || field(&voters.sites[0], "home_problem");
     wait_for("the problem", || problem().contains("fewer than three voters").then_some(()));
+}
+
+#[test]
+fn the_debug_log_tells_each_step_of_a_failover() {
+    let mut voters = Voters::start();
+    let [leader, first, second] = voters.roles();
+    for at in [first, second] {
+        assert_eq!(voters.sites[at].client().call("CONFIG SET loglevel debug"), "+OK");
+    }
+
+    voters.sites[leader].child.kill().unwrap();
+    let winner = wait_for("another leader", || {
+        let name = field(&voters.sites[first], "home_leader");
+        [first, second].into_iter().find(|at| NAMES[*at] == name)
+    });
+    let (new, voter) = (&voters.sites[winner], &voters.sites[first + second - winner]);
+    let term = field(new, "home_term");
+
+    until_logged(new, &format!("site: the link has ended site={}", NAMES[leader]));
+    until_logged(new, &format!("consensus: starting a pre-vote term={term}"));
+    until_logged(new, &format!("consensus: standing for election term={term}"));
+    until_logged(voter, &format!("consensus: granting a vote term={term} candidate={}", new.name));
+    until_logged(new, &format!("consensus: leading term={term}"));
+    until_logged(voter, &format!("consensus: following a leader term={term} leader={}", new.name));
+    until_logged(voter, &format!("consensus: applied the first entry of a term term={term}"));
+    assert!(!voters.sites[leader].log.lock().unwrap().contains("consensus:"));
 }

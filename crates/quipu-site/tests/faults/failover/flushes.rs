@@ -1,0 +1,97 @@
+//! The check of flushes: each removes what was acknowledged before it, and nothing that was written after it.
+
+use quipu_crdt::ReplicaId;
+
+/// A set in strong mode, and one that plain writes change. Their members are the numbers of the additions.
+pub(super) const STRONG_SET: &str = "xs:flushed";
+pub(super) const PLAIN_SET: &str = "flushed";
+
+/// The commands on the database that is flushed. Times count events, so no two are equal.
+#[derive(Default)]
+pub(super) struct Flushes {
+    commands: Vec<Command>,
+    events: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Flush,
+    StrongAddition,
+    PlainAddition,
+}
+
+struct Command {
+    kind: Kind,
+    incarnation: ReplicaId,
+    invoked: u64,
+    /// The time of the reply. Without one, the command may run at any later time, or never.
+    completed: Option<u64>,
+    is_refused: bool,
+}
+
+impl Command {
+    fn precedes(&self, other: &Self) -> bool {
+        self.completed.is_some_and(|completed| completed < other.invoked)
+    }
+}
+
+impl Flushes {
+    /// Notes a command of a client of this incarnation, and returns its number.
+    pub(super) fn invoke(&mut self, kind: Kind, incarnation: ReplicaId) -> usize {
+        self.events += 1;
+        self.commands.push(Command {
+            kind,
+            incarnation,
+            invoked: self.events,
+            completed: None,
+            is_refused: false,
+        });
+        self.commands.len() - 1
+    }
+
+    pub(super) fn complete(&mut self, number: usize) {
+        self.events += 1;
+        self.commands[number].completed = Some(self.events);
+    }
+
+    pub(super) fn refuse(&mut self, number: usize) {
+        self.commands[number].is_refused = true;
+    }
+
+    /// Checks the final members of both sets. `alive` are the incarnations that have lost no write.
+    pub(super) fn check(&self, left: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
+        let flushes = || self.commands.iter().filter(|flush| flush.kind == Kind::Flush && !flush.is_refused);
+
+        for (number, addition) in self.commands.iter().enumerate() {
+            let is_strong = match addition.kind {
+                Kind::Flush => continue,
+                kind => kind == Kind::StrongAddition,
+            };
+
+            if left.contains(&number) {
+                // A flush sees the plain writes of its own site, and maybe no others.
+                let removes = |flush: &Command| {
+                    flush.completed.is_some()
+                        && addition.precedes(flush)
+                        && (is_strong || flush.incarnation == addition.incarnation)
+                };
+                if addition.is_refused || flushes().any(removes) {
+                    return Err(format!("{number} was refused or flushed, but is there"));
+                }
+                continue;
+            }
+
+            let is_durable =
+                addition.completed.is_some() && (is_strong || alive.contains(&addition.incarnation));
+            // A flush that has spared an earlier decision was before that.
+            let follows_survivor = left
+                .iter()
+                .map(|earlier| &self.commands[*earlier])
+                .any(|earlier| earlier.kind == Kind::StrongAddition && earlier.precedes(addition));
+            if is_durable && (follows_survivor || flushes().all(|flush| flush.precedes(addition))) {
+                return Err(format!("{number} was added after all flushes, but is lost"));
+            }
+        }
+        Ok(())
+    }
+}

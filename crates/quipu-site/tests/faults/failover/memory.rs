@@ -1,0 +1,47 @@
+//! Full memory: a site evicts keys that decisions use, or refuses the commands that need more.
+
+use quipu_site::Input;
+use quipu_store::{EvictionOrder, Policy};
+
+use super::cluster::{Cluster, Duty};
+use crate::clients::text;
+
+/// Keys with a TTL that both plain writes and decisions change. Eviction may take them at any time.
+pub(super) const CACHES: [&str; 3] = ["cache0", "cache1", "cache2"];
+
+/// A TTL that outlasts the run, in milliseconds.
+pub(super) const CACHE_TTL: u64 = 600_000;
+
+impl Cluster {
+    /// Frees memory as a server with `volatile-random` does: first the draft's copies, and then some keys.
+    pub(super) fn evict(&mut self, at: usize) {
+        if !self.is_serving(at) {
+            return;
+        }
+        self.set_time(at);
+        self.site(at).release_copies();
+        self.site(at).store.set_policy(Policy::Expiring(EvictionOrder::Random), 5);
+
+        for _ in 0..self.rng.u8(..3) {
+            let holder = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
+            let Some(name) = self.site(at).store.evict() else { break };
+            self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));
+            self.count("evicted keys");
+
+            // As in Redis, an evicted lock is free. Any other holder must keep it.
+            if let Some(holder) = holder.filter(|_| name == b"lock") {
+                self.clients.locks.release(holder);
+            }
+        }
+        self.commit(at);
+    }
+
+    /// Lets a site refuse commands for some milliseconds, as a server with `noeviction` does.
+    pub(super) fn fill_memory(&mut self, at: usize, millis: u64) {
+        if self.is_serving(at) {
+            self.site(at).release_copies();
+            self.step(at, Input::Full(true));
+            self.assign(at, millis, Duty::FreeMemory);
+        }
+    }
+}
