@@ -265,9 +265,9 @@ impl Shard {
 
     /// Does the periodic work, every tenth of a second.
     pub(crate) fn tick(&mut self, global: &mut Global) {
-        if self.site.leadership().is_some() {
-            global.keepalives.tick();
-        }
+        self.wal.disk().set_voter(self.site.leadership().is_some());
+        // Any site can become a leader, and begin long work, before its next tick.
+        global.keepalives.tick();
         self.links.tick(&self.logger);
         self.update_congestion(global);
         global.broker.tick();

@@ -338,6 +338,11 @@ impl Disk {
         false
     }
 
+    /// Notes whether the site takes part in elections, so that a rollback of its files must be noticed.
+    pub(crate) fn set_voter(&self, is_voter: bool) {
+        self.state.watermark.set_voter(is_voter);
+    }
+
     #[inline]
     pub(crate) fn has_problem(&self) -> bool {
         self.state.has_problem.load(Ordering::Relaxed)

@@ -1,35 +1,79 @@
-//! The file `synced`, which has the position of the WAL's latest sync.
+//! The file `synced-N`, which has the position of the WAL's latest sync.
 //!
 //! A WAL that was truncated looks like one whose unsynced end a power cut has taken. Only the first has lost
 //! what the site acknowledged. This file tells them apart. It is written after each sync and never synced
 //! itself, so it can be too low after a power cut, but never too high.
+//!
+//! A voter also keeps renaming the file. An older copy that is written over the directory then leaves it there.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-const NAME: &str = "synced";
+use crate::clock::steady;
+use crate::tasks::lock;
+
+const PREFIX: &str = "synced-";
+
+/// The least time between two names of the file, in milliseconds.
+const RENAME_INTERVAL: u64 = 50;
 
 /// The open file. Without it, as on a full disk, only the manifest reveals a truncation.
-pub(super) struct Watermark(Option<File>);
+pub(super) struct Watermark {
+    file: Option<File>,
+    /// The file's path, and the steady time since which it has it.
+    path: Mutex<(PathBuf, u64)>,
+    is_voter: AtomicBool,
+}
 
 impl Watermark {
     /// Returns the position up to which the WAL of a directory was certainly synced.
     pub(super) fn read(dir: &Path) -> u64 {
-        fs::read_to_string(dir.join(NAME)).ok().and_then(|text| text.trim_end().parse().ok()).unwrap_or(0)
+        let position = |path: PathBuf| fs::read_to_string(path).ok()?.trim_end().parse().ok();
+        files_in(dir).filter_map(position).max().unwrap_or(0)
     }
 
-    /// Replaces the file of a directory.
+    /// Replaces the files of a directory.
     pub(super) fn create(dir: &Path, synced: u64) -> Self {
-        let watermark = Self(File::create(dir.join(NAME)).ok());
+        // A file that stays costs the site its vote at the next start, which is safe.
+        files_in(dir).for_each(|path| _ = fs::remove_file(path));
+
+        let path = dir.join(file_name(synced));
+        let watermark = Self {
+            file: File::create(&path).ok(),
+            path: Mutex::new((path, 0)),
+            is_voter: AtomicBool::new(false),
+        };
         watermark.set(synced);
         watermark
     }
 
+    pub(super) fn set_voter(&self, is_voter: bool) {
+        self.is_voter.store(is_voter, Ordering::Relaxed);
+    }
+
     pub(super) fn set(&self, synced: u64) {
-        if let Some(file) = &self.0 {
-            // After an error, the file has an earlier position.
-            _ = file.write_all_at(format!("{synced:020}\n").as_bytes(), 0);
+        let Some(file) = &self.file else { return };
+        // After an error, the file has an earlier position, or an earlier name.
+        _ = file.write_all_at(format!("{synced:020}\n").as_bytes(), 0);
+
+        let (path, since) = &mut *lock(&self.path);
+        if self.is_voter.load(Ordering::Relaxed) && steady() >= *since + RENAME_INTERVAL {
+            let next = path.with_file_name(file_name(synced));
+            if fs::rename(&*path, &next).is_ok() {
+                (*path, *since) = (next, steady());
+            }
         }
     }
+}
+
+fn file_name(synced: u64) -> String {
+    format!("{PREFIX}{synced}")
+}
+
+fn files_in(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX)).map(|entry| entry.path())
 }

@@ -1,11 +1,13 @@
 //! Stops, full disks, lost majorities and restored directories, and what the operator sees of them.
 
 use std::fs;
+use std::path::Path;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{
-    NAMES, Voters, add_jobs, decided, field, quipu, try_quipu, until_field, until_logged, wait_for,
+    NAMES, Voters, add_jobs, decided, field, quipu, signal, try_quipu, until_field, until_logged, wait_for,
     with_workers,
 };
 use crate::process::Process;
@@ -128,24 +130,38 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
     assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"1\"");
 }
 
+/// Writes the files of a directory into another one, over those with the same names.
+fn copy_files(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        fs::write(to.join(file.file_name()), fs::read(file.path()).unwrap()).unwrap();
+    }
+}
+
 #[test]
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
-    for is_truncated in [false, true] {
+    for loss in ["backup", "copy", "truncation"] {
         let mut voters = Voters::start();
         add_jobs(&voters.sites[1], 2);
         let dir = voters.sites[1].dir.0.clone();
         assert_eq!(Process::run(&voters.sites[1].dir, "backup backup --data data").0, Some(0));
+        signal(&voters.sites[1], "-STOP");
+        copy_files(&dir.join("data"), &dir.join("copy"));
+        // The file that reveals a rollback keeps each name for a moment.
+        std::thread::sleep(Duration::from_millis(100));
+        signal(&voters.sites[1], "-CONT");
         let length = voters.sites[1].newest("log-").metadata().unwrap().len();
+
         // Without oslo, tokyo must have synced the pop.
         voters.sites[2].kill();
         assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"0\"");
         voters.sites[..2].iter_mut().for_each(Site::kill);
-        if is_truncated {
-            voters.sites[1].newest("log-").set_len(length).unwrap();
+        match loss {
+            "truncation" => voters.sites[1].newest("log-").set_len(length).unwrap(),
+            source => copy_files(&dir.join(source), &dir.join("data")),
         }
-        for file in fs::read_dir(dir.join("backup")).unwrap().map(Result::unwrap).filter(|_| !is_truncated) {
-            fs::write(dir.join("data").join(file.file_name()), fs::read(file.path()).unwrap()).unwrap();
-        }
+
         (1..3).for_each(|at| voters.restart(at));
         let problem = || field(&voters.sites[2], "home_problem");
         wait_for("the problem", || problem().contains("tokyo has another data directory").then_some(()));
