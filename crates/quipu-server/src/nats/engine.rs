@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
 use quipu_site::{EngineReply, EngineRequest, StoredMessage};
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 
 use super::bucket::Bucket;
@@ -18,6 +19,7 @@ use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
 use super::login::{add_credentials, log_in};
 use super::provision;
+use super::thread;
 use super::traffic::{MAX_WAIT, Traffic};
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
@@ -68,9 +70,12 @@ impl NatsReply {
     }
 }
 
+const NO_THREAD: &str = "cannot run the client of NATS";
+
 /// A connection to NATS.
 pub(crate) struct Engine {
     client: Client,
+    runtime: &'static Handle,
     name: String,
     directory: Option<String>,
     /// The prefix of JetStream's subjects, which depends on the domain.
@@ -198,6 +203,7 @@ async fn open(
     tls: &Tls,
     servers: &[String],
     site: NodeName,
+    runtime: &Handle,
     events: watch::Sender<Option<String>>,
 ) -> Result<Client, NatsError> {
     let options = ConnectOptions::new()
@@ -218,7 +224,7 @@ async fn open(
     let servers: Vec<ServerAddr> =
         servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
     let options = add_credentials(options, settings, tls, &servers)?;
-    let client = log_in(options, servers).await?;
+    let client = runtime.spawn(log_in(options, servers)).await.map_err(failed(NO_THREAD))??;
     let max = client.max_payload();
     if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(
@@ -243,7 +249,8 @@ impl Engine {
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
-        let client = open(settings, tls, &servers, site, sender).await?;
+        let runtime = thread::runtime().map_err(failed(NO_THREAD))?;
+        let client = open(settings, tls, &servers, site, runtime, sender).await?;
         let api = settings
             .domain
             .as_ref()
@@ -270,6 +277,7 @@ impl Engine {
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
+            runtime,
             name,
             directory,
             api,
@@ -281,6 +289,11 @@ impl Engine {
             reading: Mutex::default(),
             deleted: Cell::default(),
         })
+    }
+
+    /// Returns the runtime of the client. Its tasks go on while the main thread is busy.
+    pub(crate) const fn runtime(&self) -> &Handle {
+        self.runtime
     }
 
     pub(crate) const fn client(&self) -> &Client {

@@ -2,6 +2,7 @@
 //!
 //! - `engine.rs`: the connection. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
 //! - `login.rs` authenticates the connection, and `provision.rs` creates the stream.
+//! - `thread.rs` runs the client beside the main thread.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
 //!
 //! Imports: `clock`, `config`, `net`, `slots`, `tasks`.
@@ -12,6 +13,7 @@ pub(crate) mod engine;
 pub(crate) mod error;
 mod login;
 mod provision;
+mod thread;
 pub(crate) mod traffic;
 
 use std::cell::{Cell, RefCell};

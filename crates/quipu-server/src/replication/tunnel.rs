@@ -84,12 +84,22 @@ fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject
     session.add_tunnel(there.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);
+
+    let client = session.engine.client().clone();
+    let mut pump = session.engine.runtime().spawn({
+        let (client, there) = (client.clone(), there.clone());
+        async move {
+            tokio::select! {
+                _ = send_all(&client, reader, [&here, &there]) => {}
+                _ = receive_all(messages, writer) => {}
+            }
+        }
+    });
+
     spawn(async move {
-        let client = session.engine.client().clone();
         tokio::select! {
-            _ = send_all(&client, reader, [&here, &there]) => {}
-            _ = receive_all(messages, writer) => {}
-            () = session.ended() => {}
+            _ = &mut pump => {}
+            () = session.ended() => pump.abort(),
         }
         // An empty message ends the link. If it is lost, silence does.
         let _ = timeout(SHORT_TIMEOUT, client.publish(there.clone(), Vec::new().into())).await;

@@ -1,6 +1,7 @@
 //! Commands beside locks and pops that depend on the leader.
 
-use super::{Voters, field, quipu, signal, until_field};
+use super::{Voters, decided, field, quipu, signal, until_field};
+use crate::Site;
 
 #[test]
 fn sentinel_clients_follow_the_leader() {
@@ -104,4 +105,22 @@ fn a_paused_script_causes_no_election() {
     operator.expect(&[("SCRIPT KILL", "+OK")]);
     assert_eq!(waiting.reply(), ":1");
     until_field(other, "home_term", &term);
+}
+
+/// Checks that a script which blocks the leader for its whole time limit leaves the term as it is.
+pub(super) fn check_long_script(site: &Site) {
+    let mut client = site.client();
+    assert_eq!(decided(&mut client, "SETBIT bits 8000000 1"), ":0");
+    let term = field(site, "home_term");
+
+    let reply = client.call("EVAL \"while true do redis.call('bitcount', KEYS[1]) end\" 1 bits");
+    assert!(reply.contains("runs too long"), "{reply}");
+    assert_eq!(client.call("SETNX lock 1"), ":1");
+    assert_eq!(field(site, "home_term"), term);
+}
+
+#[test]
+fn a_long_script_causes_no_election() {
+    let voters = Voters::start();
+    check_long_script(&voters.sites[voters.roles()[1]]);
 }

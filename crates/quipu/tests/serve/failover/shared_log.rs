@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::clients::check_long_script;
 use super::{add_jobs, check_time, decided, field, quipu, signal, try_quipu, until_field, wait_for};
 use crate::nats::Nats;
 use crate::{Client, Site};
@@ -33,6 +34,19 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     assert_eq!(field(&replica, "home_problem"), "");
     drop(nats);
     wait_for("the problem", || field(&tokyo, "home_problem").contains("restore NATS").then_some(()));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_long_script_causes_no_election_over_nats() {
+    let nats = Nats::start();
+    let sites = ["paris", "tokyo", "oslo"].map(|name| {
+        let site = Site::start(name, &format!("{} --failover", nats.option()));
+        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site
+    });
+    sites.iter().for_each(|site| until_field(site, "home_spare_voters", "1"));
+    check_long_script(&sites[1]);
 }
 
 #[test]
