@@ -124,8 +124,8 @@ pub use store::races::{Race, RaceKind, RaceTally, Races};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,
-    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SiteNames,
-    Stale, StaleKey, Store, Ttl, Watches,
+    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SLEW_INTERVAL,
+    SiteNames, Stale, StaleKey, Store, Ttl, Watches,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;

@@ -34,7 +34,7 @@ pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than th
 const NOTABLE_LAG: u64 = 500;
 
 const CLOCK_LAGS: &str = "the clock of the elected home is behind, so reads see its TTLs end early: it catches \
-    up once fewer than 20,000 locks are held";
+    up once fewer than 100,000 locks are about to expire";
 
 /// The history of a shard's elected home, as of the latest tick.
 #[derive(Default)]

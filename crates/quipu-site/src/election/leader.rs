@@ -10,19 +10,13 @@ use super::host::Host;
 use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
-use crate::home::readiness::Handover;
+use crate::home::readiness::{CATCH_UP_INTERVAL, Handover, MAX_LAG};
 use crate::protocol::{Effect, Envelope, Message, Now, Reason, SteadyTime, WallTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
 /// Minimum time between two entries that only report to garbage collection, in milliseconds.
 const REPORT_INTERVAL: u64 = 1000;
-
-/// The lag that the chain's clock makes up for only slowly, in milliseconds. Beyond it, the clock jumps.
-const MAX_LAG: u64 = 50;
-
-/// The time after which a leader tries again to prolong too many locks, in milliseconds.
-const CATCH_UP_INTERVAL: u64 = 30_000;
 
 /// The state of the leader in one term.
 pub(super) struct Leader {
@@ -218,8 +212,7 @@ impl Leader {
     /// between would end early.
     fn catch_up(&mut self, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.enter(host.cx);
-        let lag = self.draft.lag();
-        let is_prolonged = draft::prolong_locks(&mut self.draft, host.cx.store, lag);
+        let is_prolonged = draft::prolong_locks(&mut self.draft, host.cx.store);
         self.leave(None, raft, host);
         if !is_prolonged {
             self.next_catch_up = host.cx.now.steady + CATCH_UP_INTERVAL;

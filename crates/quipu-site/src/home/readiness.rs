@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Forced, Store};
+use quipu_store::{Forced, SLEW_INTERVAL, Store};
 
 use super::routing::{self, CommandCall, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
@@ -23,6 +23,12 @@ const LINK_TIMEOUT: u64 = 2000;
 
 /// Time after a start from which a non-home site serves its blocked clients in any case, in ms.
 const MAX_START_DELAY: u64 = 10_000;
+
+/// The lag that a home's clock makes up for only slowly, in milliseconds. Beyond it, the clock jumps.
+pub(crate) const MAX_LAG: u64 = 50;
+
+/// The time after which a home tries again to prolong too many locks, in milliseconds.
+pub(crate) const CATCH_UP_INTERVAL: u64 = 30_000;
 
 /// The knowledge of a site about the decisions that it may lack.
 #[derive(Default)]
@@ -48,6 +54,8 @@ pub(crate) struct Readiness {
     follows: bool,
     /// The time at which the clock can catch up by a millisecond.
     next_millisecond: SteadyTime,
+    /// The time before which the clock does not try to jump.
+    next_catch_up: SteadyTime,
 }
 
 /// The state of a home, as one site sees it.
@@ -203,13 +211,34 @@ impl Readiness {
             handover.confirm(store);
         }
         self.follows = self.follows && store.now() > now.wall.before(store.lag()).0;
+        self.catch_up(store, replica, now);
+    }
+
+    /// Lets the clock of a fixed home jump to its host's, so that the lags of several moves do not add up.
+    ///
+    /// The locks are prolonged by as much. A site that lacks decisions would miss some of them, and waits.
+    fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
+        if store.lag() <= MAX_LAG || now.steady < self.next_catch_up || !self.decides(store, replica) {
+            return;
+        }
+        if !store.end_lag() {
+            self.next_catch_up = now.steady + CATCH_UP_INTERVAL;
+            return;
+        }
+
+        // A start would otherwise restore the lag with which the move was confirmed.
+        store.set_time(now.wall.0);
+        let me = store.id().node;
+        for prefix in members::prefixes_of(store, me.as_str()) {
+            store.set_home(&prefix, me.as_str(), false);
+        }
     }
 
     /// Lets a clock that follows that of an earlier home catch up, as slowly as clocks are usually corrected.
     pub(crate) fn reduce_lag(&mut self, store: &mut Store, now: Now) {
         if store.lag() > 0 && now.steady >= self.next_millisecond {
             store.set_lag(store.lag() - 1);
-            self.next_millisecond = now.steady + 2000;
+            self.next_millisecond = now.steady + SLEW_INTERVAL;
         }
     }
 

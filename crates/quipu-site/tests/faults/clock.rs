@@ -19,7 +19,7 @@ const WRONG: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
 /// The time before which no clock can be, in milliseconds.
 const BEGIN: u64 = 100_000_000;
 
-/// A key, and the time at which it should expire.
+/// A key, and the true time at which it expires.
 type Written = (String, u64);
 
 impl World {
@@ -119,14 +119,8 @@ impl World {
             if self.site(at).is_clock_unverified() || self.site(at).is_loading() {
                 continue;
             }
-            let store = &self.site(at).store;
-            let (time, lag) = (store.now(), store.lag());
-            // A new home goes on from the time of the previous one. A move takes two rounds, and adds two to the epoch.
-            if lag > MAX_ERROR + ROUND * store.homes.epoch() {
-                return Err(format!("s{at} follows a home that was behind by {lag} ms"));
-            }
-            let expected = time.clamp(self.now - lag, self.now);
-            if time.abs_diff(expected) > MAX_ERROR {
+            let time = self.site(at).store.now();
+            if time.abs_diff(self.now) > MAX_ERROR {
                 return Err(format!("s{at} uses the time {time} at {}", self.now));
             }
             if self.rng.u8(..8) == 0 {
@@ -134,7 +128,7 @@ impl World {
                     (format!("xc{}", written.len()), [5_000, 15_000, 600_000][self.rng.usize(..3)]);
                 self.call(at, &format!("SET {key} v PX {ttl}"));
                 self.sync(at);
-                written.push((key, expected + ttl));
+                written.push((key, self.now + ttl));
             }
         }
         self.now += ROUND;

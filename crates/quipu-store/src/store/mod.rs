@@ -5,7 +5,7 @@
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //! - `chain.rs`: the chain of an elected home. `draft/`: the copy in which its leader decides.
-//! - `elections.rs`: the prefixes that wait for an elected home.
+//! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: the end of a home's lag.
 //!
 //! The parts:
 //!
@@ -31,6 +31,7 @@ mod expiry;
 mod fences;
 mod flush;
 mod homes;
+mod locks;
 mod missing;
 mod modes;
 mod outbox;
@@ -68,6 +69,7 @@ pub use eviction::{EvictionOrder, EvictionPool, Policy};
 use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::Recent;
 pub use homes::{Forced, HomeMap};
+pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
 pub use outbox::Outbox;
 pub use peers::PeerStatus;

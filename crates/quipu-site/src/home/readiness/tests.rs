@@ -1,6 +1,6 @@
 //! A home that starts with less than other sites have, and homes that are handed over.
 
-use quipu_store::{FORMAT, Frame, Store};
+use quipu_store::{FORMAT, Frame, Reply, Store};
 use serde_bytes::Bytes;
 
 use crate::protocol::{SteadyTime, WallTime};
@@ -182,6 +182,29 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     exchange(&mut paris, &mut tokyo);
     assert!(paris.decides() && !paris.store.homes.has_others() && tokyo.store.homes.has_others());
     assert_eq!(paris.store.lag(), 0);
+}
+
+#[test]
+fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
+    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
+        now: Now { wall: WallTime(wall), steady: SteadyTime(10_000) },
+        ..Host::new(name)
+    });
+    paris.connect(&mut tokyo);
+    exchange(&mut paris, &mut tokyo);
+    paris.call("SET lock me NX PXAT 20000");
+    paris.call("SET plain v PXAT 20000");
+    paris.store.set_home(b"", "tokyo", false);
+    exchange(&mut paris, &mut tokyo);
+    // Slewing takes a millisecond from the lag.
+    assert_eq!((tokyo.store.lag(), tokyo.decides()), (2999, false));
+
+    tokyo.now = Now { wall: WallTime(16_000), steady: SteadyTime(13_000) };
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!((tokyo.store.now(), tokyo.decides()), (16_000, true));
+    assert_eq!(tokyo.call("PEXPIRETIME lock"), Reply::Integer(22_999));
+    assert_eq!(tokyo.call("PEXPIRETIME plain"), Reply::Integer(20_000));
+    assert!(!tokyo.store.restore_lag());
 }
 
 #[test]

@@ -9,6 +9,9 @@ use crate::frame::Frame;
 /// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
 const MAX_QUEUED: usize = 64 << 20;
 
+/// The number of changes from which a frame is not examined at each tick.
+const BULK_CHANGES: u64 = 20_000;
+
 /// A frame, and the latest change of each incarnation that its author had seen.
 pub(super) struct CausalFrame {
     pub(super) frame: Frame,
@@ -19,6 +22,11 @@ impl CausalFrame {
     /// Describes the latest frame of `author` that a history has noted.
     pub(super) fn new(frame: &Frame, author: Incarnation, history: &History) -> Self {
         Self { frame: frame.clone(), seen: history.seen_by(author).to_vec() }
+    }
+
+    /// Returns true for a frame with very many changes, such as that of a flush.
+    pub(super) const fn is_bulk(&self) -> bool {
+        self.frame.last - self.frame.first >= BULK_CHANGES
     }
 }
 

@@ -5,11 +5,9 @@
 //! open frames stay pinned. Both stores give each incarnation the same index, so a copy is a plain clone.
 //! It shares the blocks of a large collection with the source, until either store changes them.
 //!
-//! - `feed.rs`: the source's side. `trim.rs`: dropping keys, and cleaning up for the chain.
-//! - `locks.rs`: prolonging locks before the chain's clock catches up.
+//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and cleaning up for the chain.
 
 mod feed;
-mod locks;
 mod trim;
 
 use std::collections::VecDeque;
@@ -17,6 +15,7 @@ use std::collections::VecDeque;
 use quipu_crdt::{NodeName, ReplicaId};
 
 use super::Store;
+use super::locks::locks_to_prolong;
 use super::missing::{MissingValues, patched};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::database::{Database, RESERVED, key_at};
@@ -25,7 +24,6 @@ use crate::keyspace::Keyspace;
 use crate::types::Change;
 use feed::CausalFrame;
 pub(super) use feed::Feed;
-pub use locks::prolong_locks;
 use trim::LeftoverSweep;
 pub use trim::{memory, trim};
 
@@ -104,7 +102,12 @@ pub fn new(source: &mut Store, chain: ReplicaId, open: &[Frame], seed: u64) -> R
 pub fn enter(draft: &mut Store, source: &mut Store) {
     source.seal();
     draft.seal();
-    if close_committed(draft, source) && source.feed.is_intact() {
+
+    // After a bulk frame, a new beginning is faster than dropping its keys one by one.
+    let committed = source.history.known_of(draft.id());
+    let ends_bulk =
+        draft.draft.open.iter().take_while(|open| open.frame.last <= committed).any(CausalFrame::is_bulk);
+    if close_committed(draft, source) && source.feed.is_intact() && !ends_bulk {
         catch_up(draft, source);
     } else {
         rebuild(draft, source);
@@ -163,6 +166,17 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
         copy(draft, source, name);
         draft.draft.copied += allocated(draft).saturating_sub(before);
     }
+}
+
+/// Adds the lag of the chain's clock to the TTL of each key of the elected home that may be a lock. Returns false,
+/// and changes nothing, if there are too many. Call it in a batch. It looks at all keys with a TTL.
+pub fn prolong_locks(draft: &mut Store, source: &mut Store) -> bool {
+    let Some(names) = locks_to_prolong(draft, &[source, draft]) else { return false };
+    for name in names {
+        load(draft, source, &name);
+        draft.prolong(&name);
+    }
+    true
 }
 
 /// Lets a draft measure its copies with a function that returns the bytes which the process has allocated.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::feed::Hold;
+use super::feed::{CausalFrame, Hold};
 use super::{apply, copy, enter, leave, load, rebuild};
 use crate::collections::ENTRIES;
 use crate::database::RESERVED;
@@ -51,8 +51,11 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     draft.seal();
     draft.draft.trimmed = now;
     draft.history.times.forget_as(&source.history.times);
-    pin(draft, source);
-    drop_idle(draft, source, now);
+    // Each of these steps takes time by the number of held keys, and a bulk frame pins nearly all of them.
+    if !draft.draft.open.iter().any(CausalFrame::is_bulk) {
+        pin(draft, source);
+        drop_idle(draft, source, now);
+    }
     let (held, peak) = source.feed.count_held();
     if peak >= MANY_KEYS && held < peak / 64 && draft.draft.open.is_empty() && draft.watches.is_empty() {
         rebuild(draft, source);

@@ -1,0 +1,86 @@
+//! The prolongation of locks, after which a home's clock can jump ahead without ending one early.
+
+use std::collections::BTreeSet;
+
+use super::Store;
+use crate::causal::real_expiry;
+use crate::keyspace::{Content, NEVER, Object};
+use crate::mode::Mode;
+use crate::types::chain::ELECTED;
+
+/// Maximum number of locks that are prolonged at once. No decision runs meanwhile.
+const MAX_PROLONGED: usize = 100_000;
+
+/// The time in which a home's clock may gain one millisecond, as any clock does while it is corrected.
+pub const SLEW_INTERVAL: u64 = 2000;
+
+impl Store {
+    /// Prolongs the locks whose home is this site by the lag of its clock, and ends that lag. Returns false, and
+    /// changes nothing, if there are too many. It looks at all keys with a TTL.
+    pub fn end_lag(&mut self) -> bool {
+        let Some(names) = locks_to_prolong(self, &[self]) else { return false };
+        for name in names {
+            self.prolong(&name);
+        }
+        self.set_lag(0);
+        true
+    }
+
+    /// Adds the lag of this store's clock to the TTL of a key, if it has one.
+    pub(super) fn prolong(&mut self, name: &[u8]) {
+        let expiry = self.get(name).map_or(NEVER, Content::expiry);
+        if expiry != NEVER && real_expiry(expiry) == expiry {
+            self.expire_at(name, expiry.saturating_add(self.lag));
+        }
+    }
+}
+
+/// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
+pub(super) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
+    // A slewed clock would make up for the whole lag by then, so the jump takes no more from a later TTL.
+    let slewed = home.now.saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));
+    let site = home.id().node;
+
+    let expiring_until = |until: u64| {
+        let locks = stores.iter().flat_map(|store| {
+            store.keys.hiding(0, (home.now, u32::MAX), until).filter(|(at, name, object)| {
+                match likelihood(store, site.as_str(), name, object) {
+                    Some(LockLikelihood::Likely) => true,
+                    Some(LockLikelihood::Possible) => at.0 <= slewed,
+                    None => false,
+                }
+            })
+        });
+        let names: Vec<&[u8]> = locks.map(|(_, name, _)| name).take(MAX_PROLONGED + 1).collect();
+        (names.len() <= MAX_PROLONGED).then(|| names.into_iter().map(<[u8]>::to_vec).collect())
+    };
+    expiring_until(NEVER).or_else(|| expiring_until(slewed))
+}
+
+/// The evidence that a key is a lock.
+enum LockLikelihood {
+    /// A string that a decision has written.
+    Likely,
+    /// Any other value whose TTL a home may have set.
+    Possible,
+}
+
+/// Returns `None` for a key that is no lock of the home `site`.
+fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option<LockLikelihood> {
+    let (_, home) = store.homes.home_of(name)?;
+    if home.site != site || store.homes.mode_of(name) == Mode::Local {
+        return None;
+    }
+    if object.scalar.claim(&store.history).is_some() {
+        return Some(LockLikelihood::Likely);
+    }
+
+    // A fixed home writes decisions and plain commands as one incarnation.
+    let is_decided = |dot| {
+        let author = store.history.wire_id(dot).0.node;
+        author.as_str() == ELECTED || author.as_str() == site || store.history.time(dot) <= home.time
+    };
+    let is_possible =
+        !object.is_written_string() && object.expiries.iter().any(|expiry| is_decided(expiry.dot));
+    is_possible.then_some(LockLikelihood::Possible)
+}
