@@ -1,55 +1,77 @@
-//! Doubles as Redis 7.0 writes them: like `%.17g` in C.
+//! Doubles as Redis 7.4 writes them: the fewest digits that are read as the same number, in Redis's notation.
 //!
-//! Formatting with a precision takes more than a thousand instructions, and a range of a sorted set has many
-//! scores. Integers and the usual fractions therefore have paths of their own.
+//! Redis finds its digits with Grisu2, which gives needless ones to a few numbers that are almost halfway between two
+//! doubles. They are left out here.
 
-/// The number of significant digits.
-const DIGITS: u32 = 17;
+/// The largest size of a number that is always written as an integer: 2^62.
+const MAX_INTEGER: f64 = 4_611_686_018_427_387_904.0;
 
-/// The number of bits of a double's mantissa, without the implicit one.
-const MANTISSA: u32 = f64::MANTISSA_DIGITS - 1;
+/// The most decimal places, or zeros at the end of an integer, that need no exponent.
+const MAX_PLACES: usize = 6;
+const MAX_ZEROS: usize = 7;
+
+/// Numbers of these sizes never have an exponent.
+const PLAIN: std::ops::Range<f64> = 0.001..10_000.0;
 
 pub(crate) fn text_of(value: f64) -> String {
-    match as_integer(value) {
-        Some(integer) => itoa::Buffer::new().format(integer).to_owned(),
-        None => fraction(value).unwrap_or_else(|| quipu_lua::general(value, DIGITS as usize, false)),
+    if let Some(integer) = as_integer(value) {
+        return itoa::Buffer::new().format(integer).to_owned();
     }
+    let mut text = String::with_capacity(24);
+    if value.is_sign_negative() {
+        text.push('-');
+    }
+    match value.abs() {
+        0.0 => text.push('0'),
+        size if size.is_nan() => text.push_str("nan"),
+        f64::INFINITY => text.push_str("inf"),
+        size => write_finite(size, &mut text),
+    }
+    text
 }
 
 /// Returns a double as an integer, if it is written like one.
 #[inline]
 #[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the result is checked")]
-pub(super) fn as_integer(value: f64) -> Option<i64> {
+pub(crate) fn as_integer(value: f64) -> Option<i64> {
     let integer = value as i64;
     // The bits tell -0 from 0.
-    ((integer as f64).to_bits() == value.to_bits() && value.abs() < 1e17).then_some(integer)
+    ((integer as f64).to_bits() == value.to_bits() && value.abs() <= MAX_INTEGER).then_some(integer)
 }
 
-/// Writes a number that needs no exponent. In its range, the exact digits follow from 128-bit arithmetic.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
-fn fraction(value: f64) -> Option<String> {
-    let size = value.abs();
-    let places = match size {
-        1.0..1e15 => DIGITS - 1 - (size as u64).ilog10(),
-        1e-4..1.0 => DIGITS + [0.1, 0.01, 0.001].map(|bound| u32::from(size < bound)).iter().sum::<u32>(),
-        _ => return None,
-    };
-    // The size is `mantissa / 2^shift`.
-    let mantissa = size.to_bits() & ((1 << MANTISSA) - 1) | 1 << MANTISSA;
-    let shift = 1023 + MANTISSA - (size.to_bits() >> MANTISSA) as u32;
-    let scaled = u128::from(mantissa) * 10_u128.pow(places);
-    // A tie is rounded to the even number.
-    let rounded = (scaled + (1 << (shift - 1)) - 1 + (scaled >> shift & 1)) >> shift;
+/// Appends a positive number that is a fraction, or beyond [`MAX_INTEGER`].
+fn write_finite(size: f64, out: &mut String) {
+    let mut buffer = zmij::Buffer::new();
+    let shortest = buffer.format_finite(size);
+    // The usual fractions already have the right notation.
+    let places = shortest.bytes().rev().take_while(u8::is_ascii_digit).count();
+    let is_plain = shortest[..shortest.len() - places].ends_with('.');
+    if is_plain && (places <= MAX_PLACES || PLAIN.contains(&size)) {
+        return out.push_str(shortest);
+    }
 
-    let mut buffer = itoa::Buffer::new();
-    let digits = buffer.format(rounded as u64);
-    let (whole, decimals) = digits.split_at(digits.len().saturating_sub(places as usize));
-    let sign = if value < 0.0 { "-" } else { "" };
-    let zeros = "000".get(..places as usize - decimals.len())?;
-    let whole = if whole.is_empty() { "0" } else { whole };
-    let mut text = String::with_capacity(digits.len() + "-0.000".len());
-    text.extend([sign, whole, ".", zeros, decimals.trim_end_matches('0')]);
-    Some(text)
+    let (digits, scale) = decompose(shortest);
+    let shift = scale.unsigned_abs();
+    if scale >= 0 && shift <= MAX_ZEROS {
+        out.extend([&*digits, &"0".repeat(shift)]);
+    } else if scale < 0 && shift <= MAX_PLACES {
+        // Only numbers below 1 get here.
+        out.extend(["0.", &"0".repeat(shift.saturating_sub(digits.len())), &digits]);
+    } else {
+        let (first, rest) = digits.split_at(1);
+        let exponent = scale + rest.len().cast_signed();
+        let (point, letter) = (if rest.is_empty() { "" } else { "." }, if exponent < 0 { "e" } else { "e+" });
+        out.extend([first, point, rest, letter, itoa::Buffer::new().format(exponent)]);
+    }
+}
+
+/// Returns the significant digits of a positive number, and the power of ten of the last one.
+fn decompose(text: &str) -> (String, isize) {
+    let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
+    let (whole, decimals) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits =
+        if whole == "0" { decimals.trim_start_matches('0').to_owned() } else { [whole, decimals].concat() };
+    (digits, exponent.parse().unwrap_or(0) - decimals.len().cast_signed())
 }
 
 #[cfg(test)]
@@ -57,18 +79,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doubles_are_written_as_the_general_formatter_writes_them() {
+    fn doubles_have_the_notation_of_redis() {
+        let texts = "0 74.13 0.1 0.30000000000000004 0.00001 0.000001 0.000012 1.23e-5 1e-7 0.0012345678 1.2345678e-4 \
+                     9999.1234567 1.00001234567e+4 10000.123456 5.433922251285714e+7 1713198756866041600 \
+                     4611686018427387904 4611686018427389000 1e+19 12345678901230000000 \
+                     1.234567890123e+20 1.7976931348623157e+308 5e-324 inf";
+        for text in texts.split(' ').flat_map(|text| [text.to_owned(), format!("-{text}")]) {
+            assert_eq!(text_of(text.parse().unwrap()), text);
+        }
+    }
+
+    #[test]
+    fn doubles_are_read_back_unchanged() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let powers = (-6..19).map(|exponent| format!("1e{exponent}").parse::<f64>().unwrap());
-        let edges = powers.flat_map(|power| [power.next_down(), power, power.next_up()]);
         let random = (0..30_000).map(|round| match round % 3 {
-            0 => rng.f64() * 10_f64.powi(rng.i32(-6..19)),
-            1 => f64::from(rng.u32(..)) / 100.0,
-            // The eighteenth digit of these can be an exact 5.
-            _ => 1e13 + f64::from(rng.u32(..)) / 64.0,
+            0 => rng.f64() * 10_f64.powi(rng.i32(-9..25)),
+            1 => f64::from(rng.u16(..)) / 10_f64.powi(rng.i32(0..12)),
+            _ => f64::from_bits(rng.u64(..)),
         });
-        for value in edges.chain(random).chain([0.0, f64::INFINITY]).flat_map(|value| [value, -value]) {
-            assert_eq!(text_of(value), quipu_lua::general(value, 17, false), "{value:e}");
+        for value in random.filter(|value| !value.is_nan()) {
+            assert_eq!(text_of(value).parse().map(f64::to_bits), Ok(value.to_bits()), "{value:e}");
         }
     }
 }

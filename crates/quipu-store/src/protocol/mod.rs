@@ -20,7 +20,7 @@ pub(crate) use args::{
     integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count, saturating,
     seconds, unlimited, unsigned,
 };
-pub(crate) use double::text_of;
+pub(crate) use double::{as_integer, text_of};
 pub(crate) use error::{ErrorReply, Result};
 pub use glob::fits;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};

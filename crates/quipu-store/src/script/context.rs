@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use quipu_lua::{Call, Error, Host, Value, write_number};
+use quipu_lua::{Call, Error, Host, Value};
 use smallvec::SmallVec;
 
 use super::host_commands::{IN_SCRIPTS, PUBLISH, SPUBLISH, WRONG_NUMBER};
@@ -14,7 +14,7 @@ use super::{Caller, Gauges};
 use crate::command::CommandSpec;
 use crate::command::flag::FAST;
 use crate::database::RESERVED;
-use crate::protocol::Output;
+use crate::protocol::{Output, as_integer, text_of};
 use crate::store::draft::copied_bytes;
 use crate::store::scripts::ScriptFlags;
 
@@ -279,10 +279,14 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, &
     // The digits of all numbers, with a space after each.
     let mut digits = Vec::new();
     for number in values.clone().filter_map(Value::number) {
-        call.spend(if number.fract() == 0.0 { 0 } else { FRACTION });
         digits.reserve(32);
-        // Fewer digits would lose a part of the number.
-        write_number(number, 17, &mut digits);
+        // The sum turns -0 into 0, which commands accept as an integer.
+        if let Some(integer) = as_integer(number + 0.0) {
+            digits.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
+        } else {
+            call.spend(FRACTION);
+            digits.extend_from_slice(text_of(number).as_bytes());
+        }
         digits.push(b' ');
     }
     let mut numbers = digits.split(|byte| *byte == b' ');
