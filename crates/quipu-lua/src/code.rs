@@ -167,6 +167,10 @@ pub(crate) enum Op {
         to: u8,
         count: u8,
     },
+    /// Creates the table `arg`.
+    Rest {
+        to: u8,
+    },
     /// Checks the bounds at `at` and the next two registers, and jumps to the loop's end.
     ForBegin {
         at: u8,
@@ -191,6 +195,8 @@ pub(crate) enum Op {
         to: u8,
         list: u16,
         entries: u16,
+        /// True if the last listed value, which `list` does not count, is a call or `...`.
+        is_open: bool,
     },
     /// Puts the values after a table into its list.
     Extend {

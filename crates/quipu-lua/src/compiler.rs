@@ -75,7 +75,7 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
     }
     if let Some((local, is_table)) = &function.rest {
         let at = compiler.take(1)?;
-        compiler.rest(at, *is_table)?;
+        compiler.emit(if *is_table { Op::Rest { to: at } } else { Op::Nil { to: at, count: 1 } });
         compiler.begin(local, at);
     }
     compiler.block(&function.body)?;
@@ -138,23 +138,6 @@ impl Compiler<'_> {
         if local.needs_cell() {
             self.emit(Op::Capture { at: register });
         }
-    }
-
-    /// Sets the variable `arg`.
-    fn rest(&mut self, at: u8, is_table: bool) -> Result<(), Problem> {
-        if !is_table {
-            self.emit(Op::Nil { to: at, count: 1 });
-            return Ok(());
-        }
-        self.emit(Op::Table { to: at, list: 0, entries: 1 });
-        self.emit(Op::Varargs { to: at + 1, count: ALL });
-        self.emit(Op::Extend { at, count: ALL, first: 1 });
-        let key = self.text(b"n")?;
-        self.take(1)?;
-        self.emit(Op::Length { to: at + 1, x: at.into() });
-        self.emit(Op::Set { x: at.into(), y: key, z: (at + 1).into() });
-        self.free -= 1;
-        Ok(())
     }
 
     /// Returns the position of the next instruction.

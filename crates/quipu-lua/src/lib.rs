@@ -45,7 +45,7 @@
 //! - `lexer.rs`, `parser.rs`, `ast.rs`: text to tree. `compiler.rs`, `code.rs`: tree to instructions.
 //! - `machine.rs`, `machine/`, `thread.rs`: their execution. `machine/fast.rs` is the inner loop.
 //! - `native.rs`: functions of Rust. `task.rs`: those that pause.
-//! - `value.rs`, `text.rs`, `table.rs`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
+//! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
 //! - `library/`: one file for each library. `library/prelude.lua`: functions that call others.
 
 #![allow(

@@ -119,6 +119,7 @@ impl<T> Default for Listed<T> {
 }
 
 impl<T> Listed<T> {
+    #[inline(always)]
     fn push(&mut self, object: &Rc<T>) {
         // Most objects die young, and a weak reference keeps their allocation.
         while self.all.pop_if(|last| last.strong_count() == 0).is_some() {}
@@ -129,6 +130,7 @@ impl<T> Listed<T> {
     }
 
     /// Removes the objects that are gone.
+    #[inline(never)]
     fn prune(&mut self) {
         self.all.retain(|object| object.strong_count() > 0);
         self.most = (2 * self.all.len()).max(FEWEST);
@@ -260,6 +262,7 @@ impl Meter {
         self.used.get() > self.alarm.get()
     }
 
+    #[inline(always)]
     pub(crate) fn add_table(&self, table: &Rc<TableBody>) {
         self.tables.borrow_mut().push(table);
     }

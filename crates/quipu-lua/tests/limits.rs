@@ -115,6 +115,12 @@ fn programs_that_need_too_much_are_stopped() {
             "local s, t = ('0'):rep(3e6), {} for i = 1, 5000 do t[i] = s end return math.max(unpack(t))",
             "a library call takes too long",
         ),
+        (
+            "local t = loadstring('return {' .. ('[2^#] = 1, '):rep(30):gsub('#', (function(n) \
+             return function() n = n + 1 return n end end)(-1)) .. '}')() table.remove(t, 1)",
+            "a library call takes too long",
+        ),
+        ("table.insert({}, -1e15, 1)", "a library call takes too long"),
         ("return ", "[]"),
     ] {
         assert_eq!(run(&mut machine, program, MANY), end, "{program}");
@@ -191,6 +197,15 @@ fn large_operands_cost_steps() {
         );
         assert_eq!(run(&mut machine, &program, 2_000_000), "paused", "{operation}");
     }
+}
+
+/// The hash of numbers has no secret. These keys have the same one, because the halves of their bits have the same sum.
+#[test]
+fn colliding_keys_cost_steps() {
+    let program = "local t = {} for i = 1, 5000 do t[struct.unpack('d', struct.pack('II', 2^31 - i, 2^30 + i))] = i end";
+    let mut machine = Machine::new(7);
+    assert_eq!(run(&mut machine, program, 2_000_000), "paused");
+    assert_eq!(run(&mut machine, &program.replace("- i", "+ i"), 2_000_000), "[]");
 }
 
 #[test]

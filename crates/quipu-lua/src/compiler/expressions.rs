@@ -263,7 +263,9 @@ impl Compiler<'_> {
         let at = self.take(1)?;
         let items = fields.iter().filter(|field| matches!(field, Field::Item(_))).count();
         let size = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
-        self.emit(Op::Table { to: at, list: size(items), entries: size(fields.len() - items) });
+        let is_open = matches!(fields.last(), Some(Field::Item(Expr::Call(_) | Expr::Varargs)));
+        let (listed, entries) = (size(items - usize::from(is_open)), size(fields.len() - items));
+        self.emit(Op::Table { to: at, list: listed, entries, is_open });
         let (mut first, mut waiting) = (1, 0);
         for (number, field) in fields.iter().enumerate() {
             match field {

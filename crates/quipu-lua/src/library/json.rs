@@ -324,6 +324,9 @@ impl Writer {
 
 /// Returns the largest index of a table and the number of its entries, or `None` if it has other keys.
 pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
+    if table.has_fields() {
+        return None;
+    }
     table.entries().try_fold((0, 0), |(most, count), (key, _)| match key.number() {
         Some(number) if number >= 1.0 && floor(number) == number => {
             Some((i64::max(most, number as i64), count + 1))

@@ -6,8 +6,12 @@ use super::sort::Sorter;
 use crate::machine::Error;
 use crate::native::{Call, Native};
 use crate::number::steps_to_show;
+use crate::table::Table;
 use crate::task::Problem;
 use crate::value::Value;
+
+/// The steps for reading an element and writing another one.
+const COPY_STEPS: usize = 4;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("concat", concat),
@@ -57,23 +61,26 @@ fn insert(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
-    let end = table.len() as i64 + 1;
+    let last = table.len() as i64;
     let (at, value) = match call.len() {
-        2 => (end, call.get(1).clone()),
-        3 => (call.integer(1)?, call.get(2).clone()),
+        2 => (last + 1, call.get(1)),
+        3 => (call.integer(1)?, call.get(2)),
         _ => return Err(call.error("wrong number of arguments to 'insert'")),
     };
-    if at < 1 {
-        return Err(call.bad_argument(1, "position out of bounds"));
-    }
-    if at >= end || !table.insert_at(at as usize, value.clone()) {
-        // The elements are not in a list, or none is moved.
-        for index in (at..end).rev() {
-            table.set(&Value::from((index + 1) as f64), table.get(&Value::from(index as f64)));
+    if at > last || !table.insert_at(at as usize, last as usize, value) {
+        for index in (at..=last).rev() {
+            copy_element(call, &table, index, index + 1)?;
         }
-        table.set(&Value::from(at as f64), value);
+        table.set(&Value::from(at as f64), value.clone());
     }
     Ok(())
+}
+
+/// Copies an element that can be outside the array. A few keys can give a table any length, so this has a limit.
+fn copy_element(call: &Call<'_>, table: &Table, from: i64, to: i64) -> Result<(), Error> {
+    table.set(&Value::from(to as f64), table.get(&Value::from(from as f64)));
+    call.machine.shared.meter.count(COPY_STEPS);
+    call.check_time()
 }
 
 fn remove(call: &mut Call<'_>) -> Result<(), Error> {
@@ -86,14 +93,15 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
     if !(1..=end).contains(&at) {
         return Ok(());
     }
-    let value = table.remove_at(at as usize).unwrap_or_else(|| {
-        let value = table.get(&Value::from(at as f64));
-        for index in at..end {
-            table.set(&Value::from(index as f64), table.get(&Value::from((index + 1) as f64)));
-        }
-        table.set(&Value::from(end as f64), Value::Nil);
-        value
-    });
+    if let Some(value) = table.remove_at(at as usize, end as usize) {
+        call.give(value);
+        return Ok(());
+    }
+    let value = table.get_index(at as usize);
+    for index in at..end {
+        copy_element(call, &table, index + 1, index)?;
+    }
+    table.set(&Value::from(end as f64), Value::Nil);
     call.give(value);
     Ok(())
 }
@@ -121,8 +129,8 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let (length, maker) = (table.len(), call.maker());
     let is_plain = |list: &mut [Value]| {
+        let Some(list) = list.get(..length) else { return false };
         maker.0.count(length);
-        let list = &list[..length];
         list.iter().all(|value| value.number().is_some_and(is_ordered))
             || list.iter().all(|value| matches!(value, Value::Text(_)))
     };

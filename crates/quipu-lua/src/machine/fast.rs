@@ -107,6 +107,7 @@ impl Activation<'_> {
                 | Op::SetGlobal { .. }
                 | Op::Concat { .. }
                 | Op::Varargs { .. }
+                | Op::Rest { .. }
                 | Op::ForBegin { .. }
                 | Op::Table { .. }
                 | Op::Extend { .. }

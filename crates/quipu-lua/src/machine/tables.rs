@@ -146,17 +146,17 @@ impl Machine {
         })
     }
 
-    pub(super) fn new_table(&mut self, to: u8, list: u16, entries: u16) {
-        let table = Table::new(list.into(), entries.into(), &self.shared.meter);
+    pub(super) fn new_table(&mut self, to: u8, list: u16, entries: u16, is_open: bool) {
+        let table = Table::for_constructor(list.into(), is_open, entries.into(), &self.shared.meter);
         self.put(to, Value::Table(table));
     }
 
     /// Adds the values after a new table to its list.
     pub(super) fn extend(&mut self, at: u8, count: u8, first: u32) {
-        let begin = self.thread.frame().base + usize::from(at) + 1;
-        let end = if count == ALL { self.top } else { begin + usize::from(count) };
-        if let Value::Table(table) = self.register(at).clone() {
-            table.extend(first as usize, self.thread.stack[begin..end].iter_mut().map(Value::take));
+        let at = self.thread.frame().base + usize::from(at);
+        let end = if count == ALL { self.top } else { at + 1 + usize::from(count) };
+        if let [Value::Table(table), values @ ..] = &mut self.thread.stack[at..end] {
+            table.extend(first as usize, values);
         }
     }
 
@@ -184,6 +184,17 @@ impl Machine {
         if count == ALL {
             self.top = to + wanted;
         }
+    }
+
+    /// Creates the table `arg`, with the additional arguments and their number.
+    #[inline(never)]
+    pub(super) fn rest(&mut self, to: u8) {
+        let Frame { base, rest: count, .. } = *self.thread.frame();
+        let table = Table::for_constructor(0, true, 1, &self.shared.meter);
+        // A function that has this table does not use `...`.
+        table.extend(1, &mut self.thread.stack[base - count..base]);
+        table.set(&self.name("n"), Value::from_index(count));
+        self.put(to, Value::Table(table));
     }
 
     pub(super) fn for_begin(&mut self, at: u8, to: u32) -> Result<(), Error> {

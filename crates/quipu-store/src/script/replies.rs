@@ -33,7 +33,8 @@ pub(super) struct LuaReply {
 struct Open {
     table: Table,
     kind: TableKind,
-    /// The values that are missing.
+    /// The number of all values, and of those that are missing.
+    length: usize,
     missing: usize,
     /// The key of a map, once it is known.
     key: Option<Value>,
@@ -70,6 +71,10 @@ impl LuaReply {
         }
         while let Some(open) = self.open.last_mut() {
             match (open.kind, open.key.take()) {
+                // Only RESP3 has `nil`, which leaves a hole.
+                (TableKind::List, _) if self.is_resp3 => {
+                    open.table.set(&Value::from((open.length - open.missing + 1) as f64), value);
+                }
                 (TableKind::List, _) => open.table.push(value),
                 (TableKind::Set, _) => open.table.set(&value, Value::True),
                 (TableKind::Map, Some(key)) => open.table.set(&key, value),
@@ -108,7 +113,7 @@ impl LuaReply {
         if missing == 0 {
             self.push(self.wrap(table, kind));
         } else {
-            self.open.push(Open { table, kind, missing, key: None });
+            self.open.push(Open { table, kind, length: missing, missing, key: None });
         }
     }
 }
@@ -217,8 +222,7 @@ enum TableReply {
 
 impl TableReply {
     fn of(table: &Table) -> Self {
-        if table.slots() == table.len() {
-            // The table has no fields.
+        if !table.has_fields() {
             return Self::List;
         }
         let text = |table: &Table, name: &[u8]| match table.get_text(name) {
