@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::{Compiler, compile_function};
-use crate::ast::{Binary, Call, Expr, Field, Function, Unary};
+use crate::ast::{Binary, Call, Expr, Field, Function, Local, Unary};
 use crate::code::{ALL, CONSTANTS, Op};
 use crate::lexer::Problem;
 use crate::value::Value;
@@ -17,8 +17,8 @@ const COMPARED: usize = 64;
 /// A place that an assignment changes.
 enum Target {
     Variable,
-    /// The operands of a table and its key.
-    Element(u16, u16),
+    /// The operands of a table and its key. `None` is a variable that is read when the element is set.
+    Element(Option<u16>, Option<u16>),
 }
 
 impl Compiler<'_> {
@@ -74,6 +74,22 @@ impl Compiler<'_> {
         }
     }
 
+    /// Returns the operands of one instruction.
+    ///
+    /// In Lua, an instruction reads a local variable from its register, so it sees what a call in a later operand
+    /// has assigned. Variables in cells are therefore read last.
+    fn operands<const N: usize>(&mut self, exprs: [&Expr; N]) -> Result<[u16; N], Problem> {
+        let mut operands = [0; N];
+        for is_late in [false, true] {
+            for (operand, expr) in operands.iter_mut().zip(exprs) {
+                if cell_of(expr).is_some() == is_late {
+                    *operand = self.operand(expr)?;
+                }
+            }
+        }
+        Ok(operands)
+    }
+
     /// Computes an expression in the next free register.
     pub(super) fn push(&mut self, expr: &Expr) -> Result<u8, Problem> {
         match expr {
@@ -116,7 +132,7 @@ impl Compiler<'_> {
                 self.emit(Op::GetGlobal { to, index });
             }
             Expr::Index(pair, line) => {
-                let (x, y) = (self.operand(&pair.0)?, self.operand(&pair.1)?);
+                let [x, y] = self.operands([&pair.0, &pair.1])?;
                 self.line = *line;
                 self.describe(0, &pair.0);
                 self.emit(Op::Get { to, x, y });
@@ -155,7 +171,7 @@ impl Compiler<'_> {
             self.lead_here(&[end]);
             return Ok(());
         }
-        let (x, y) = (self.operand(&pair.0)?, self.operand(&pair.1)?);
+        let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.line = line;
         self.describe(0, &pair.0);
         self.describe(1, &pair.1);
@@ -189,7 +205,7 @@ impl Compiler<'_> {
     /// Emits a comparison. The instruction after it runs if the result is `is`.
     fn compare(&mut self, operator: Binary, pair: &(Expr, Expr), line: u32, is: bool) -> Result<(), Problem> {
         let free = self.free;
-        let (x, y) = (self.operand(&pair.0)?, self.operand(&pair.1)?);
+        let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.free = free;
         self.line = line;
         self.emit(match operator {
@@ -271,7 +287,7 @@ impl Compiler<'_> {
             match field {
                 Field::Entry(key, value) => {
                     let free = self.free;
-                    let (y, z) = (self.operand(key)?, self.operand(value)?);
+                    let [y, z] = self.operands([key, value])?;
                     self.emit(Op::Set { x: at.into(), y, z });
                     self.free = free;
                 }
@@ -379,10 +395,13 @@ impl Compiler<'_> {
         if let ([target], [value]) = (targets, values) {
             return self.assign_one(target, value);
         }
-        let places = targets.iter().map(|target| match target {
-            // A variable of the list can change before the element is set, so its value is copied.
+        let places = targets.iter().enumerate().map(|(number, target)| match target {
             Expr::Index(pair, _) => {
-                Ok(Target::Element(self.push(&pair.0)?.into(), self.push(&pair.1)?.into()))
+                let later = &targets[number + 1..];
+                Ok(Target::Element(
+                    self.part_of_target(&pair.0, later)?,
+                    self.part_of_target(&pair.1, later)?,
+                ))
             }
             _ => Ok(Target::Variable),
         });
@@ -395,6 +414,16 @@ impl Compiler<'_> {
             self.put(target, &place, value.into())?;
         }
         Ok(())
+    }
+
+    /// Computes the table or the key of an element in a multiple assignment, unless it is a variable that is read
+    /// late. The `later` targets are assigned before the element, so a variable among them is copied now.
+    fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, Problem> {
+        let is_target = |local| later.iter().filter_map(cell_of).any(|other| Rc::ptr_eq(local, other));
+        if cell_of(part).is_some_and(|local| !is_target(local)) {
+            return Ok(None);
+        }
+        Ok(Some(self.push(part)?.into()))
     }
 
     fn assign_one(&mut self, target: &Expr, value: &Expr) -> Result<(), Problem> {
@@ -416,9 +445,8 @@ impl Compiler<'_> {
                 self.put(target, &Target::Variable, x)
             }
             Expr::Index(pair, _) => {
-                let place = Target::Element(self.operand(&pair.0)?, self.operand(&pair.1)?);
-                let x = self.operand(value)?;
-                self.put(target, &place, x)
+                let [x, y, z] = self.operands([&pair.0, &pair.1, value])?;
+                self.put(target, &Target::Element(Some(x), Some(y)), z)
             }
             _ => {
                 let x = self.operand(value)?;
@@ -431,9 +459,13 @@ impl Compiler<'_> {
     fn put(&mut self, target: &Expr, place: &Target, value: u16) -> Result<(), Problem> {
         match (target, place) {
             (Expr::Index(pair, line), Target::Element(x, y)) => {
+                let free = self.free;
+                let x = x.map_or_else(|| self.operand(&pair.0), Ok)?;
+                let y = y.map_or_else(|| self.operand(&pair.1), Ok)?;
+                self.free = free;
                 self.line = *line;
                 self.describe(0, &pair.0);
-                self.emit(Op::Set { x: *x, y: *y, z: value });
+                self.emit(Op::Set { x, y, z: value });
             }
             (Expr::Local(local), _) => self.store(&Rc::clone(local), value),
             (Expr::Outer(index, _), _) => _ = self.emit(Op::SetOuter { index: *index, x: value }),
@@ -444,6 +476,15 @@ impl Compiler<'_> {
             _ => return Err(self.problem("syntax error")),
         }
         Ok(())
+    }
+}
+
+/// Returns the variable in a cell that an expression is.
+fn cell_of(expr: &Expr) -> Option<&Rc<Local>> {
+    match expr {
+        Expr::Local(local) if local.needs_cell() => Some(local),
+        Expr::Single(inner) => cell_of(inner),
+        _ => None,
     }
 }
 
