@@ -69,35 +69,47 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
         Some(at) => (&text[..at], std::str::from_utf8(&text[at + 1..]).ok()?.parse::<i32>().ok()?),
         None => (text, 0),
     };
-    let (mut number, mut scale, mut has_point, mut count) = (0.0, 0, false, 0);
+    let (mut bits, mut scale, mut has_point, mut count) = (0_u64, 0_i32, false, 0);
     for byte in digits {
         if *byte == b'.' && !has_point {
             has_point = true;
-        } else {
-            number = 16.0 * number + f64::from(char::from(*byte).to_digit(16)?);
-            scale -= if has_point { 4 } else { 0 };
-            count += 1;
+            continue;
         }
+        let digit = u64::from(char::from(*byte).to_digit(16)?);
+        if bits >> 60 == 0 {
+            bits = bits << 4 | digit;
+        } else {
+            // The number is rounded once, at the end. A digit without room can only break a tie.
+            bits |= u64::from(digit != 0);
+            scale = scale.saturating_add(4);
+        }
+        scale = scale.saturating_sub(if has_point { 4 } else { 0 });
+        count += 1;
     }
-    (count > 0).then(|| libm::ldexp(number, exponent.saturating_add(scale)))
+    (count > 0).then(|| libm::ldexp(bits as f64, exponent.saturating_add(scale)))
 }
 
-/// Parses an integer in a base from 2 to 36. Spaces around it are ignored.
+/// Parses an integer in a base from 2 to 36, as `strtoul` does: a negative one wraps around, and one beyond 64 bits
+/// becomes the largest. Spaces around it are ignored.
 pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
     let text = text.trim_ascii();
-    let (sign, mut digits) = match text {
-        [b'-', rest @ ..] => (-1.0, rest),
-        [b'+', rest @ ..] => (1.0, rest),
-        _ => (1.0, text),
+    let (is_negative, mut digits) = match text {
+        [b'-', rest @ ..] => (true, rest),
+        [b'+', rest @ ..] => (false, rest),
+        _ => (false, text),
     };
     if base == 16
         && let [b'0', b'x' | b'X', rest @ ..] = digits
     {
         digits = rest;
     }
-    let value =
-        |sum: f64, byte: &u8| Some(sum * f64::from(base) + f64::from(char::from(*byte).to_digit(base)?));
-    if digits.is_empty() { None } else { Some(sign * digits.iter().try_fold(0.0, value)?) }
+    let mut sum = Some(0_u64);
+    for byte in digits {
+        let digit = char::from(*byte).to_digit(base)?;
+        sum = sum.and_then(|sum| sum.checked_mul(base.into())?.checked_add(digit.into()));
+    }
+    let integer = sum.map_or(u64::MAX, |sum| if is_negative { sum.wrapping_neg() } else { sum });
+    (!digits.is_empty()).then_some(integer as f64)
 }
 
 /// Returns a number without its fraction. Numbers that do not fit become the smallest one, as on most processors in C.

@@ -89,7 +89,9 @@ fn gcinfo(call: &mut Call<'_>) -> Result<(), Error> {
 fn error(call: &mut Call<'_>) -> Result<(), Error> {
     let level = call.integer_or(1, 1)?;
     Err(match call.get(0) {
-        Value::Text(text) if level > 0 => call.machine.fault_at(text.bytes(), (level - 1) as usize),
+        Value::Text(_) | Value::Number(_) if level > 0 => {
+            call.machine.fault_at(&call.bytes(0)?, (level - 1) as usize)
+        }
         other => Error::new(other.clone()),
     })
 }

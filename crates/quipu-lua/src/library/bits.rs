@@ -2,6 +2,7 @@
 
 use crate::machine::Error;
 use crate::native::{Call, Native};
+use crate::number::ROUNDER;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("arshift", |call| shift(call, |x, by| ((x as i32) >> by) as u32)),
@@ -18,9 +19,10 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("tohex", tohex),
 ];
 
-/// Returns the lowest 32 bits of an argument, which is rounded.
+/// Returns the lowest 32 bits of an argument, which is rounded. From 2^51 on they are other bits, the same ones as
+/// in Redis. Hash functions get there, and their results must stay the same after a migration.
 fn bits(call: &Call<'_>, index: usize) -> Result<u32, Error> {
-    Ok(call.number(index)?.round_ties_even() as i64 as u32)
+    Ok((call.number(index)? + ROUNDER).to_bits() as u32)
 }
 
 fn give(call: &mut Call<'_>, bits: u32) {

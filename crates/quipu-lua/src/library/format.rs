@@ -95,7 +95,13 @@ fn convert(
     let begin = out.len();
     let mut can_have_zeros = false;
     match letter {
-        b'c' => out.push(call.integer(argument)? as u8),
+        b'c' => {
+            out.push(call.integer(argument)? as u8);
+            options.pad(out, begin, false);
+            // C ends the text at a zero.
+            out.truncate(begin + out[begin..].iter().take_while(|byte| **byte != 0).count());
+            return Ok(());
+        }
         b'q' => return quoted(call, &text(call, argument)?, out),
         b's' => {
             let text = text(call, argument)?;
@@ -114,11 +120,13 @@ fn convert(
         }
         b'u' | b'o' | b'x' | b'X' => {
             let integer = to_unsigned(call.number(argument)?);
-            if options.is_alternate && integer != 0 && letter != b'u' {
-                out.push(b'0');
-                out.extend((letter != b'o').then_some(letter));
+            if options.is_alternate && integer != 0 && matches!(letter, b'x' | b'X') {
+                out.extend([b'0', letter]);
             }
             options.integer(integer, letter, out);
+            if options.is_alternate && letter == b'o' && out.get(begin) != Some(&b'0') {
+                out.insert(begin, b'0');
+            }
             can_have_zeros = options.precision.is_none();
         }
         b'e' | b'E' | b'f' | b'g' | b'G' => {
@@ -176,6 +184,9 @@ impl Options {
             b'f' => fixed(number, precision),
             _ => general(number, precision, self.is_alternate),
         };
+        if self.is_alternate && number.is_finite() && !digits.contains('.') {
+            digits.insert(digits.find('e').unwrap_or(digits.len()), '.');
+        }
         if letter.is_ascii_uppercase() {
             digits.make_ascii_uppercase();
         }
@@ -183,13 +194,18 @@ impl Options {
     }
 
     /// Fills the text from `begin` on up to the width.
+    #[inline(always)]
     fn pad(&self, out: &mut Vec<u8>, begin: usize, can_have_zeros: bool) {
         let missing = self.width.saturating_sub(out.len() - begin);
         if self.is_left {
             insert(out, out.len(), b' ', missing);
         } else if self.has_zeros && can_have_zeros {
-            let sign = usize::from(matches!(out.get(begin), Some(b'-' | b'+' | b' ')));
-            insert(out, begin + sign, b'0', missing);
+            let prefix = match out[begin..] {
+                [b'-' | b'+' | b' ', ..] => 1,
+                [b'0', b'x' | b'X', ..] => 2,
+                _ => 0,
+            };
+            insert(out, begin + prefix, b'0', missing);
         } else {
             insert(out, begin, b' ', missing);
         }

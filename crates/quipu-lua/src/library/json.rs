@@ -310,7 +310,8 @@ impl Writer {
 
     /// Returns the length of the array that a table becomes, or 0 if it becomes an object.
     fn length(&self, table: &Table) -> Result<i64, Problem> {
-        let Some(most) = largest_index(table) else { return Ok(0) };
+        // An index beyond 32 bits, such as a time in milliseconds, makes the table an object, as in Redis.
+        let Some(most) = largest_index(table).filter(|(most, _)| *most <= INT) else { return Ok(0) };
         let Settings { converts_sparse, ratio, safe, .. } = self.settings;
         if ratio > 0 && most.0 > most.1.saturating_mul(ratio) && most.0 > safe {
             if converts_sparse {

@@ -1,4 +1,7 @@
 //! `math`.
+//!
+//! Powers, logarithms and angles come from the platform's C library, as in Redis. Other implementations differ from it
+//! in the last bit: with the crate `libm`, `10^-5` is not `0.00001`.
 
 use crate::machine::Error;
 use crate::native::{Call, Native};
@@ -7,36 +10,39 @@ use crate::number::floor;
 /// The largest number of `math.random`, in C and Redis.
 const MOST: u64 = 0x7fff_ffff;
 
+/// One degree in radians.
+const DEGREE: f64 = std::f64::consts::PI / 180.0;
+
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("abs", |call| apply(call, f64::abs)),
-    Native::new("acos", |call| apply(call, libm::acos)),
-    Native::new("asin", |call| apply(call, libm::asin)),
-    Native::new("atan", |call| apply(call, libm::atan)),
-    Native::new("atan2", |call| apply_two(call, libm::atan2)),
+    Native::new("acos", |call| apply(call, f64::acos)),
+    Native::new("asin", |call| apply(call, f64::asin)),
+    Native::new("atan", |call| apply(call, f64::atan)),
+    Native::new("atan2", |call| apply_two(call, f64::atan2)),
     Native::new("ceil", |call| apply(call, |x| -floor(-x))),
-    Native::new("cos", |call| apply(call, libm::cos)),
-    Native::new("cosh", |call| apply(call, libm::cosh)),
-    Native::new("deg", |call| apply(call, f64::to_degrees)),
-    Native::new("exp", |call| apply(call, libm::exp)),
+    Native::new("cos", |call| apply(call, f64::cos)),
+    Native::new("cosh", |call| apply(call, f64::cosh)),
+    Native::new("deg", |call| apply(call, |x| x / DEGREE)),
+    Native::new("exp", |call| apply(call, f64::exp)),
     Native::new("floor", |call| apply(call, floor)),
     Native::new("fmod", |call| apply_two(call, |x, y| x % y)),
     Native::new("frexp", frexp),
     Native::new("ldexp", |call| apply_two(call, |x, exponent| libm::ldexp(x, exponent as i32))),
-    Native::new("log", |call| apply(call, libm::log)),
-    Native::new("log10", |call| apply(call, libm::log10)),
+    Native::new("log", |call| apply(call, f64::ln)),
+    Native::new("log10", |call| apply(call, f64::log10)),
     Native::new("max", |call| choose(call, |best, next| next > best)),
     Native::new("min", |call| choose(call, |best, next| next < best)),
     Native::new("mod", |call| apply_two(call, |x, y| x % y)),
     Native::new("modf", modf),
-    Native::new("pow", |call| apply_two(call, libm::pow)),
-    Native::new("rad", |call| apply(call, f64::to_radians)),
+    Native::new("pow", |call| apply_two(call, f64::powf)),
+    Native::new("rad", |call| apply(call, |x| x * DEGREE)),
     Native::new("random", random),
     Native::new("randomseed", randomseed),
-    Native::new("sin", |call| apply(call, libm::sin)),
-    Native::new("sinh", |call| apply(call, libm::sinh)),
+    Native::new("sin", |call| apply(call, f64::sin)),
+    Native::new("sinh", |call| apply(call, f64::sinh)),
     Native::new("sqrt", |call| apply(call, f64::sqrt)),
-    Native::new("tan", |call| apply(call, libm::tan)),
-    Native::new("tanh", |call| apply(call, libm::tanh)),
+    Native::new("tan", |call| apply(call, f64::tan)),
+    Native::new("tanh", |call| apply(call, f64::tanh)),
 ];
 
 fn apply(call: &mut Call<'_>, compute: fn(f64) -> f64) -> Result<(), Error> {
@@ -74,7 +80,7 @@ fn modf(call: &mut Call<'_>) -> Result<(), Error> {
     let number = call.number(0)?;
     let whole = number.trunc();
     call.give(whole);
-    call.give(if number.is_infinite() { 0.0 } else { number - whole });
+    call.give((if number.is_infinite() { 0.0 } else { number - whole }).copysign(number));
     Ok(())
 }
 

@@ -80,7 +80,7 @@ impl<'a> Format<'a> {
                 return Err(call.error(&format!("integral size {size} is larger than limit of {LARGEST}")));
             }
             let unit = if matches!(letter, b'c' | b's') { 0 } else { size.min(self.alignment) };
-            let padding = if unit > 1 { at.wrapping_neg() & (unit - 1) } else { 0 };
+            let padding = if unit > 1 { (unit - (at & (unit - 1))) & (unit - 1) } else { 0 };
             return Ok(Some(Item { letter: *letter, size, padding }));
         }
         Ok(None)

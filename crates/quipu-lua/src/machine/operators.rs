@@ -16,7 +16,8 @@ pub(super) fn modulo(x: f64, y: f64) -> f64 {
 
 #[inline]
 pub(super) fn power(x: f64, y: f64) -> f64 {
-    if y == 2.0 { x * x } else { libm::pow(x, y) }
+    // The square of a number with at most 26 significant bits is exact.
+    if y == 2.0 && x.to_bits().trailing_zeros() >= 27 { x * x } else { x.powf(y) }
 }
 
 impl Machine {
