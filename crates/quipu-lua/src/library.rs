@@ -32,11 +32,10 @@ pub(crate) struct Settings {
 }
 
 /// Functions that only the prelude can call, as its arguments.
-static HIDDEN: [Native; 5] = [
+static HIDDEN: [Native; 4] = [
     Native::new("gsub", strings::gsub),
     Native::new("error", base::error_for_caller),
     Native::new("sort", tables::length_to_sort),
-    Native::new("new", json::new_instance),
     Native::new("choose", json::choose_instance),
 ];
 

@@ -19,7 +19,7 @@ use crate::memory::Meter;
 use crate::native::{Call, Maker};
 use crate::table::Table;
 use crate::thread::{Paused, Then, Thread};
-use crate::value::{Closure, Coroutine, Value};
+use crate::value::{Closure, Coroutine, Status, Value};
 
 pub use errors::Error;
 pub(crate) use names::Event;
@@ -29,6 +29,7 @@ use names::Names;
 const ROUND: i64 = 1024;
 
 /// A machine that runs one program after the other. They share the global variables.
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub struct Machine {
     pub(crate) shared: Shared,
     pub(crate) thread: Thread,
@@ -43,6 +44,8 @@ pub struct Machine {
     /// The bytes in use after the latest program was stopped.
     settled: usize,
     is_stopped: bool,
+    /// True if the programs [belong together](Self::keep_state).
+    keeps_state: bool,
     /// The end of an open list of values.
     top: usize,
     results: Vec<Value>,
@@ -120,6 +123,7 @@ impl Machine {
             kept: Vec::new(),
             settled: 0,
             is_stopped: true,
+            keeps_state: false,
             parents: Vec::new(),
             top: 0,
             results: Vec::new(),
@@ -158,6 +162,12 @@ impl Machine {
         self.kept.push(value);
     }
 
+    /// Prepares for programs that share [kept](Self::keep) values. The settings of `cjson` then last too, and
+    /// cycles are freed only once they are a part of the memory, because a collection visits all values.
+    pub const fn keep_state(&mut self) {
+        self.keeps_state = true;
+    }
+
     /// Returns the bytes in use.
     pub fn memory(&self) -> usize {
         self.shared.meter.used()
@@ -179,7 +189,7 @@ impl Machine {
         self.stop();
         self.shared.meter.take_work();
         self.shared.meter.allow(bytes);
-        self.settings = library::Settings { random: seed, ..Default::default() };
+        self.settings.random = seed;
         (self.is_over, self.is_stopped, self.steps) = (false, false, 0);
         self.thread.stack.push(Value::Nil);
         self.thread.stack.extend_from_slice(arguments);
@@ -195,12 +205,23 @@ impl Machine {
         (self.is_over, self.paused, self.top) = (true, None, 0);
         self.results.clear();
         self.results.shrink_to(1);
-        self.parents.clear();
+        while let Some(parent) = self.parents.pop() {
+            parent.child.status.set(Status::Dead);
+        }
         self.shared.meter.mailbox.borrow_mut().clear();
         self.thread.reset();
-        self.settings = library::Settings::default();
-        // Most programs make no cycle, so everything is free already.
-        if self.shared.meter.used() != self.settled {
+
+        let used = self.shared.meter.used();
+        let is_due = if self.keeps_state {
+            self.settings.json.chosen = None;
+            self.settled = self.settled.min(used);
+            used - self.settled > self.settled / 2
+        } else {
+            self.settings = library::Settings::default();
+            // Most programs make no cycle, so everything is free already.
+            used != self.settled
+        };
+        if is_due {
             self.collect();
             self.settled = self.shared.meter.used();
         }

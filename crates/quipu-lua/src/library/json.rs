@@ -4,7 +4,6 @@ use smallvec::smallvec;
 
 use super::json_reader::Reader;
 use crate::machine::Error;
-use crate::memory::Charge;
 use crate::native::{Call, Maker, Native};
 use crate::number::{floor, steps_to_show, write_number};
 use crate::table::Table;
@@ -58,19 +57,56 @@ impl Default for Settings {
     }
 }
 
-/// The settings of `cjson`, and of the copies that `cjson.new` has made.
+impl Settings {
+    /// Reads the settings of a copy of the library. An empty table has the defaults.
+    fn read(table: &Table) -> Self {
+        if table.is_empty() {
+            return Self::default();
+        }
+        let number = |index| table.get_index(index).number().unwrap_or(0.0) as i64;
+        let flag = |index| table.get_index(index).is_true();
+        Self {
+            ratio: number(1),
+            safe: number(2),
+            encode_depth: number(3),
+            decode_depth: number(4),
+            digits: number(5),
+            converts_sparse: flag(6),
+            writes_infinite: flag(7),
+            writes_null: flag(8),
+            reads_infinite: flag(9),
+            keeps_buffer: flag(10),
+        }
+    }
+
+    fn write(self, table: &Table) {
+        let numbers = [self.ratio, self.safe, self.encode_depth, self.decode_depth, self.digits];
+        let flags = [
+            self.converts_sparse,
+            self.writes_infinite,
+            self.writes_null,
+            self.reads_infinite,
+            self.keeps_buffer,
+        ];
+        let values =
+            numbers.map(|number| Value::from(number as f64)).into_iter().chain(flags.map(Value::from));
+        (1..).zip(values).for_each(|(index, value)| table.set(&Value::from_index(index), value));
+    }
+}
+
+/// The settings of `cjson`. Each copy that `cjson.new` has made has its own in a table, which is freed with it.
 #[derive(Default)]
 pub(crate) struct Instances {
     first: Settings,
-    others: Vec<(Settings, Charge)>,
-    /// The copy whose function is called next.
-    chosen: Option<usize>,
+    /// The settings of the copy whose function is called next.
+    pub(crate) chosen: Option<Table>,
 }
 
 impl Instances {
     /// Returns the settings for a call.
-    fn take(&mut self) -> &mut Settings {
-        self.chosen.take().and_then(|at| self.others.get_mut(at)).map_or(&mut self.first, |(own, _)| own)
+    #[inline]
+    fn take(&mut self) -> Settings {
+        self.chosen.take().map_or(self.first, |table| Settings::read(&table))
     }
 }
 
@@ -105,19 +141,9 @@ pub(super) const FUNCTIONS: &[Native] = &[
 /// The largest integer of a setting.
 const INT: i64 = i32::MAX as i64;
 
-/// Adds default settings for a copy of the library, and returns their number.
-pub(super) fn new_instance(call: &mut Call<'_>) -> Result<(), Error> {
-    let size = Charge::new(2 * size_of::<(Settings, Charge)>(), &call.machine.shared.meter);
-    let others = &mut call.machine.settings.json.others;
-    let number = others.len();
-    others.push((Settings::default(), size));
-    call.give(number as f64);
-    Ok(())
-}
-
 /// Makes the next call use the settings of a copy.
 pub(super) fn choose_instance(call: &mut Call<'_>) -> Result<(), Error> {
-    call.machine.settings.json.chosen = Some(call.integer(0)? as usize);
+    call.machine.settings.json.chosen = Some(call.table(0)?);
     Ok(())
 }
 
@@ -125,11 +151,13 @@ fn configure(
     call: &mut Call<'_>,
     change: fn(&mut Call<'_>, &mut Settings) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let chosen = call.machine.settings.json.chosen;
-    let mut settings = *call.machine.settings.json.take();
+    let chosen = call.machine.settings.json.chosen.clone();
+    let mut settings = call.machine.settings.json.take();
     change(call, &mut settings)?;
-    call.machine.settings.json.chosen = chosen;
-    *call.machine.settings.json.take() = settings;
+    match chosen {
+        Some(table) => settings.write(&table),
+        None => call.machine.settings.json.first = settings,
+    }
     Ok(())
 }
 
@@ -180,7 +208,7 @@ fn invalid_numbers(call: &mut Call<'_>, settings: &mut Settings) -> Result<(), E
 }
 
 fn decode(call: &mut Call<'_>) -> Result<(), Error> {
-    let (settings, maker) = (*call.machine.settings.json.take(), call.maker());
+    let (settings, maker) = (call.machine.settings.json.take(), call.maker());
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
@@ -192,7 +220,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
-    let (settings, maker) = (*call.machine.settings.json.take(), call.maker());
+    let (settings, maker) = (call.machine.settings.json.take(), call.maker());
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }

@@ -1,4 +1,4 @@
-local gsub, fail, length_to_sort, new_json, choose_json = ...
+local gsub, fail, length_to_sort, choose_json = ...
 local type, next = type, next
 local loadstring, concat = loadstring, table.concat
 
@@ -83,7 +83,7 @@ end
 
 -- Returns a copy of the library with settings of its own.
 function cjson.new()
-  local instance, copy = new_json(), {}
+  local instance, copy = {}, {}
   for name, value in next, cjson do
     copy[name] = value
     if type(value) == 'function' and name ~= 'new' then

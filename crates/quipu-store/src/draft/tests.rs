@@ -253,6 +253,20 @@ fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
     assert_eq!(cluster.plain(2, "FCALL f 0"), Reply::Integer(7));
 }
 
+#[test]
+fn the_variables_of_a_library_belong_to_the_site() {
+    let mut cluster = Cluster::new();
+    let library =
+        b"#!lua name=lib\nlocal n = 0 redis.register_function('f', function() n = n + 1 return n end)";
+    cluster
+        .decide(|draft, _| crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default()));
+    cluster.commit_all();
+
+    let call = "FCALL f 0";
+    let counts = [cluster.task(call), cluster.plain(0, call), cluster.task(call), cluster.plain(1, call)];
+    assert_eq!(counts, [1, 2, 3, 1].map(Reply::Integer));
+}
+
 /// Executes the commands of a script in a draft, and pretends that the first copy takes a gigabyte.
 struct Measured<'a>(&'a mut Store, &'a mut Store);
 

@@ -59,7 +59,7 @@ pub(super) struct ScriptState {
     hides_writes: bool,
     /// The bytes that its commands have added to the memory, or published.
     growth: usize,
-    /// The functions of the library that runs, if one does.
+    /// The functions that a library registers, if the script has begun by loading one.
     pub(super) registry: Option<Registry>,
 }
 
@@ -96,7 +96,6 @@ impl Host for Context<'_> {
             }
             (_, None) => return Err(coded_error(call, NOT_LOADING)),
             (Function::Register, Some(registry)) => return registry.register(call),
-            (Function::Open, Some(registry)) => registry.open(call),
             (Function::Close, Some(registry)) => registry.close(),
         }
         Ok(())

@@ -1,13 +1,15 @@
-//! The interpreter, and the programs that it has compiled.
+//! The interpreters: one for the scripts of a thread, with their compiled programs, and one for each function library.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use quipu_lua::{Machine, Program, Value};
+use quipu_lua::{Machine, Program, Table, Value};
 
+use super::loaded::{LibraryKey, LoadedLibraries};
 use super::registry::Registry;
 use super::{MEMORY, library};
 use crate::protocol::Result;
+use crate::store::Store;
 use crate::store::scripts::{Hash, ScriptFlags};
 
 /// Maximum compiled programs. All are dropped when there are more.
@@ -20,17 +22,17 @@ const MAX_PROGRAM_BYTES: usize = 16 << 20;
 const NAME: &str = "user_script";
 const LIBRARY: &str = "user_function";
 
-/// Runs a library, and then one of its functions. It hides what the library must not use, and restores it.
+/// Runs a library unless it is loaded, and then one of its functions.
 const LAUNCHER: &[u8] = b"
-local library, open, close, name = ...
-local keys, arguments, functions = KEYS, ARGV, open()
-library()
-close()
+local functions, name, keys, arguments, library, close = ...
+if library then library() close() end
 if name then return functions[name](keys, arguments) end";
 
 thread_local! {
-    /// The interpreter that is not in use. Making one takes a hundred times longer than a small script.
+    /// The interpreter for scripts, while it is not in use. Making one takes a hundred times longer than a small script.
     static IDLE: Cell<Option<Box<Interpreter>>> = const { Cell::new(None) };
+
+    static LOADED: RefCell<LoadedLibraries<Box<Interpreter>>> = const { RefCell::new(LoadedLibraries::new()) };
 }
 
 /// An interpreter that a script uses. Others can use it afterwards.
@@ -43,13 +45,22 @@ type Compiled = (Program, ScriptFlags);
 
 pub(super) struct Interpreter {
     pub(super) machine: Machine,
-    /// Programs by their hash, and whether they are libraries.
-    programs: BTreeMap<(Hash, bool), Compiled>,
-    launcher: Program,
+    /// The compiled scripts by their hash.
+    programs: BTreeMap<Hash, Compiled>,
     /// The names `KEYS` and `ARGV`.
     names: [Value; 2],
     /// The name `redis` and its value, and its value for libraries.
-    pub(super) redis: [Value; 3],
+    redis: [Value; 3],
+    /// The library to which the interpreter belongs. `None` if it is for scripts.
+    library: Option<LibraryState>,
+}
+
+struct LibraryState {
+    /// `None` if the library only runs to be checked.
+    key: Option<LibraryKey>,
+    launcher: Program,
+    /// The registered functions by their name. The table is fixed once the library has reached its end.
+    functions: Table,
 }
 
 impl std::ops::Deref for Lease {
@@ -68,49 +79,97 @@ impl std::ops::DerefMut for Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        if let Some(mut inner) = self.inner.take() {
-            inner.names.iter().for_each(|name| inner.machine.globals().set(name, Value::Nil));
-            inner.machine.stop();
-            IDLE.set(Some(inner));
+        let Some(mut inner) = self.inner.take() else { return };
+        match &inner.library {
+            None => {
+                inner.names.iter().for_each(|name| inner.machine.globals().set(name, Value::Nil));
+                inner.machine.stop();
+                IDLE.set(Some(inner));
+            }
+            Some(LibraryState { key: Some(key), functions, .. }) if functions.is_fixed() => {
+                let key = key.clone();
+                inner.machine.stop();
+                LOADED.with_borrow_mut(|loaded| loaded.put(key, inner.machine.memory(), inner));
+            }
+            // The library was only checked, or has failed while it was loaded.
+            Some(_) => {}
         }
     }
 }
 
 impl Lease {
-    /// Takes the thread's interpreter, or makes one.
-    pub(super) fn take(rng: &mut fastrand::Rng) -> Self {
-        let inner = IDLE.take().unwrap_or_else(|| {
-            let mut machine = Machine::new(rng.u64(..));
-            let redis = library::install(&mut machine);
-            let names = ["KEYS", "ARGV"].map(|name| machine.name(name));
-            let launcher = machine.compile(LAUNCHER, "").expect("the launcher is valid");
-            Box::new(Interpreter { machine, programs: BTreeMap::new(), launcher, names, redis })
-        });
-        Self { inner: Some(inner) }
+    /// Takes the thread's interpreter for scripts, or makes one.
+    pub(super) fn take(rng: &fastrand::Rng) -> Self {
+        Self { inner: Some(IDLE.take().unwrap_or_else(|| Interpreter::new(rng))) }
+    }
+
+    /// Begins a library that only runs to be checked.
+    pub(super) fn check_library(store: &mut Store, text: &[u8]) -> Result<(Self, Registry)> {
+        let mut inner = Interpreter::new(&store.rng);
+        let (program, registry) = inner.open_library(None, text)?;
+        inner.launch(Some(&program), None, (&[], &[]), store.rng.u64(..));
+        Ok((Self { inner: Some(inner) }, registry))
+    }
+
+    /// Begins a function of the library with this hash and text. Unless the library is loaded, it runs first, and
+    /// needs the registry.
+    pub(super) fn begin_function(
+        store: &mut Store,
+        (hash, text): (&Hash, &[u8]),
+        name: &str,
+        args: (&[&[u8]], &[&[u8]]),
+    ) -> Result<(Self, Option<Registry>)> {
+        if LOADED.with_borrow(LoadedLibraries::is_full) {
+            unload_deleted(store);
+            LOADED.with_borrow_mut(|loaded| loaded.shrink(&mut store.scripts));
+        }
+        let key = LibraryKey::new(&store.scripts, hash);
+        let (mut inner, opened) = if let Some(inner) = LOADED.with_borrow_mut(|loaded| loaded.take(&key)) {
+            (inner, None)
+        } else {
+            // The library may have replaced another one.
+            unload_deleted(store);
+            let mut inner = Interpreter::new(&store.rng);
+            let opened = inner.open_library(Some(key), text)?;
+            (inner, Some(opened))
+        };
+        let (program, registry) = opened.unzip();
+        inner.launch(program.as_ref(), Some(name), args, store.rng.u64(..));
+        Ok((Self { inner: Some(inner) }, registry))
     }
 }
 
+/// Frees the variables of the libraries that a store no longer has.
+pub(super) fn unload_deleted(store: &Store) {
+    LOADED.with_borrow_mut(|loaded| loaded.retain(&store.scripts, |hash| store.libraries().contains(hash)));
+}
+
+/// Frees the variables of a library, so that it runs again for the next call.
+pub(super) fn unload(store: &Store, hash: &Hash) {
+    LOADED.with_borrow_mut(|loaded| loaded.take(&LibraryKey::new(&store.scripts, hash)));
+}
+
 impl Interpreter {
-    /// Returns the program of a script or library, compiling it if it is new. Fails with the error reply.
-    pub(super) fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<Compiled> {
-        if let Some(known) = self.programs.get(&(*hash, is_library)) {
+    /// Creates an interpreter. It draws no number from the generator: whether a store needs a new interpreter depends
+    /// on earlier stores of the thread, and a simulation must not.
+    fn new(rng: &fastrand::Rng) -> Box<Self> {
+        let mut machine = Machine::new(rng.get_seed());
+        let redis = library::install(&mut machine);
+        let names = ["KEYS", "ARGV"].map(|name| machine.name(name));
+        Box::new(Self { machine, programs: BTreeMap::new(), names, redis, library: None })
+    }
+
+    /// Returns the program of a script, compiling it if it is new. Fails with the error reply.
+    pub(super) fn program(&mut self, hash: &Hash, text: &[u8]) -> Result<Compiled> {
+        if let Some(known) = self.programs.get(hash) {
             return Ok(known.clone());
         }
-        let (flags, name, kind) = if is_library {
-            (ScriptFlags::default(), LIBRARY, "function")
-        } else {
-            (ScriptFlags::of_script(text)?, NAME, "script (new function)")
-        };
+        let flags = ScriptFlags::of_script(text)?;
         if self.programs.len() >= PROGRAMS || self.machine.memory() > MAX_PROGRAM_BYTES {
             self.forget_programs();
         }
-        let program = if text.len() > MEMORY {
-            Err("chunk is too large".to_owned())
-        } else {
-            self.machine.compile(text, name)
-        };
-        let program = program.map_err(|error| format!("ERR Error compiling {kind}: {error}"))?;
-        self.programs.insert((*hash, is_library), (program.clone(), flags));
+        let program = self.compile(text, NAME, "script (new function)")?;
+        self.programs.insert(*hash, (program.clone(), flags));
         Ok((program, flags))
     }
 
@@ -119,39 +178,65 @@ impl Interpreter {
     }
 
     pub(super) fn begin(&mut self, program: &Program, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
-        self.set_args(keys, args);
+        for (name, args) in self.names.iter().zip([keys, args]) {
+            self.machine.globals().set(name, self.list_of(args));
+        }
         self.machine.begin(program, MEMORY, seed);
     }
 
-    fn set_args(&self, keys: &[&[u8]], args: &[&[u8]]) {
-        let maker = self.machine.maker();
-        for (name, args) in self.names.iter().zip([keys, args]) {
-            let table = maker.table(args.len(), 0);
-            for arg in args {
-                table.push(maker.text(arg));
-            }
-            self.machine.globals().set(name, Value::Table(table));
-        }
+    /// Returns true if the interpreter belongs to a function library.
+    pub(super) const fn has_library(&self) -> bool {
+        self.library.is_some()
     }
 
-    /// Begins a library, and then its function with this name, if any. The hash is the library's.
-    pub(super) fn begin_library(
+    /// Dedicates a new interpreter to a library. Returns the library's program, and the registry that it needs.
+    fn open_library(&mut self, key: Option<LibraryKey>, text: &[u8]) -> Result<(Program, Registry)> {
+        let program = self.compile(text, LIBRARY, "function")?;
+        let launcher = self.compile(LAUNCHER, "", "function")?;
+        let functions = self.machine.maker().table(0, 1);
+        self.machine.keep(functions.clone().into());
+        self.machine.keep_state();
+        let registry = Registry::open(self.machine.globals().clone(), self.redis.clone(), functions.clone());
+        self.library = Some(LibraryState { key, launcher, functions });
+        Ok((program, registry))
+    }
+
+    /// Begins the program of the library, if any, and then its function with this name, if any.
+    fn launch(
         &mut self,
-        (hash, text): (&Hash, &[u8]),
+        program: Option<&Program>,
         name: Option<&str>,
-        (keys, args): (&[&[u8]], &[&[u8]]),
+        args: (&[&[u8]], &[&[u8]]),
         seed: u64,
-    ) -> Result {
-        let (program, _) = self.program(hash, text, true)?;
-        self.set_args(keys, args);
-        let name = name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes()));
-        let [open, close] = &library::HIDDEN;
-        let args = [program.function(), Value::Native(open), Value::Native(close), name];
-        self.machine.begin_with(&self.launcher, &args, MEMORY, seed);
-        Ok(())
+    ) {
+        let Some(LibraryState { launcher, functions, .. }) = &self.library else { return };
+        let args = [
+            functions.clone().into(),
+            name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes())),
+            self.list_of(args.0),
+            self.list_of(args.1),
+            program.map_or(Value::Nil, Program::function),
+            Value::Native(&library::CLOSE),
+        ];
+        self.machine.begin_with(launcher, &args, MEMORY, seed);
     }
 
-    pub(super) fn registry(&self) -> Registry {
-        Registry::new(self.machine.globals().clone(), self.names.clone(), self.redis.clone())
+    /// Compiles a text. Errors show its `name` and its `kind`.
+    fn compile(&self, text: &[u8], name: &str, kind: &str) -> Result<Program> {
+        let program = if text.len() > MEMORY {
+            Err("chunk is too large".to_owned())
+        } else {
+            self.machine.compile(text, name)
+        };
+        Ok(program.map_err(|error| format!("ERR Error compiling {kind}: {error}"))?)
+    }
+
+    fn list_of(&self, args: &[&[u8]]) -> Value {
+        let maker = self.machine.maker();
+        let table = maker.table(args.len(), 0);
+        for arg in args {
+            table.push(maker.text(arg));
+        }
+        Value::Table(table)
     }
 }

@@ -1,12 +1,13 @@
 //! Libraries of functions: `FUNCTION` and `FCALL`.
 //!
-//! A library runs anew for each call of one of its functions, so its variables do not last.
+//! A library runs once to be checked, and once at each site for the first call of one of its functions. Its variables
+//! then last at that site. They are neither stored nor replicated.
 
 use std::time::Duration;
 
 use quipu_rdb::{libraries, seal_libraries};
 
-use super::engine::Lease;
+use super::engine::{Lease, unload, unload_deleted};
 use super::{DirectCaller, SLICE, Script, library};
 use crate::database::Database;
 use crate::protocol::{ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
@@ -67,6 +68,7 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
             Err(format!("ERR {problem} for '{name}'. Try FUNCTION HELP.").into())
         }
     };
+    unload_deleted(store);
     if let Err(error) = result {
         out.error(&error.to_string());
     }
@@ -127,19 +129,19 @@ fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
         set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), Some(&value));
+        unload(store, &hash(&library.code));
     }
     Ok(())
 }
 
 /// Runs a library, and returns the functions that it has registered.
 fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> {
-    let mut engine = Lease::take(&mut store.rng);
-    engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
+    let (engine, registry) = Lease::check_library(store, text)?;
     let mut script = Script::new(engine, &[], ScriptFlags::default(), true)?;
-    script.state.registry = Some(script.engine.registry());
+    script.state.registry = Some(registry);
     let error = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO) {
         Ok(true) => {
-            let functions = script.state.registry.take().map(|mut all| std::mem::take(&mut all.functions));
+            let functions = script.state.registry.take().map(|registry| registry.functions);
             return Ok(functions.filter(|all| !all.is_empty()).ok_or("ERR No functions registered")?);
         }
         Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
@@ -206,11 +208,10 @@ impl Script {
     ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or("ERR Function not found")?;
-        let mut engine = Lease::take(&mut store.rng);
-        engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
+        let (engine, registry) = Lease::begin_function(store, (&hash, &library.code), &function.name, args)?;
         let mut script =
             Self::new(engine, function.name.as_bytes(), ScriptFlags(Some(function.flags)), is_read_only)?;
-        script.state.registry = Some(script.engine.registry());
+        script.state.registry = registry;
         Ok(script)
     }
 }

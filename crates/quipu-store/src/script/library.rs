@@ -23,15 +23,14 @@ pub(super) enum Function {
     Log,
     Clock,
     Register,
-    Open,
     Close,
 }
 
 impl Function {
     /// All functions by their number.
-    pub(super) const ALL: [Self; 10] = {
-        use Function::{Call, CheckAcl, Clock, Close, Log, Open, Pcall, Register, SetRepl, SetResp};
-        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Clock, Register, Open, Close]
+    pub(super) const ALL: [Self; 9] = {
+        use Function::{Call, CheckAcl, Clock, Close, Log, Pcall, Register, SetRepl, SetResp};
+        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Clock, Register, Close]
     };
 
     const fn named(self, name: &'static str) -> Native {
@@ -39,8 +38,8 @@ impl Function {
     }
 }
 
-/// The functions with which the library launcher opens and closes the registry.
-pub(super) static HIDDEN: [Native; 2] = [Function::Open.named("open"), Function::Close.named("close")];
+/// The function with which the launcher of a library closes the registry.
+pub(super) static CLOSE: Native = Function::Close.named("close");
 
 /// The function that only libraries see.
 static REGISTER_FUNCTION: Native = Function::Register.named("register_function");

@@ -4,11 +4,13 @@
 //! begin: the host must not change the store until the script has ended. Its changes go into one frame.
 //!
 //! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each
-//! begins with the settings of the libraries. So one interpreter serves all stores of a thread.
+//! begins with the settings of the libraries. So one interpreter serves all stores of a thread. Only function
+//! libraries keep their variables, each in an interpreter of its own.
 //!
-//! - `engine.rs`: the interpreter. `library.rs`: the table `redis`. `context.rs`: its store functions.
+//! - `engine.rs`: the interpreters. `library.rs`: the table `redis`. `context.rs`: its store functions.
 //! - `replies.rs`: replies as values of Lua, and back. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
+//!   `loaded.rs`: the libraries that have run.
 //!
 //! Imports: `command`, `database`, `number`, `protocol`, `revisions`, `store`.
 
@@ -17,6 +19,7 @@ mod engine;
 mod functions;
 pub mod host_commands;
 mod library;
+mod loaded;
 mod registry;
 mod replies;
 
@@ -156,7 +159,7 @@ impl Script {
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
     pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
-        let checked = Lease::take(&mut store.rng).program(&hash, text, false);
+        let checked = Lease::take(&store.rng).program(&hash, text);
         checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|error| error.to_string())?;
         Ok(hash)
     }
@@ -165,7 +168,7 @@ impl Script {
     pub fn remember(store: &mut Store, text: &[u8]) {
         if store.scripts.cache.hash_of(text).is_none()
             && let hash = hash(text)
-            && Lease::take(&mut store.rng).program(&hash, text, false).is_ok()
+            && Lease::take(&store.rng).program(&hash, text).is_ok()
         {
             store.scripts.cache.add(hash, text);
         }
@@ -174,7 +177,7 @@ impl Script {
     /// Forgets all scripts.
     pub fn forget_all(store: &mut Store) {
         store.scripts.cache = Cache::default();
-        Lease::take(&mut store.rng).forget_programs();
+        Lease::take(&store.rng).forget_programs();
     }
 
     /// Returns true if a command's script has the flag `no-cluster`. `script` is the first argument.
@@ -199,15 +202,15 @@ impl Script {
         if source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
-        let mut engine = Lease::take(&mut store.rng);
+        let mut engine = Lease::take(&store.rng);
         let (hash, (program, flags)) = if source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
-            (hash, engine.program(&hash, text, false)?)
+            (hash, engine.program(&hash, text)?)
         } else if let Some(hash) = store.scripts.cache.hash_of(script) {
-            (hash, engine.program(&hash, script, false)?)
+            (hash, engine.program(&hash, script)?)
         } else {
             let hash = hash(script);
-            let compiled = engine.program(&hash, script, false)?;
+            let compiled = engine.program(&hash, script)?;
             store.scripts.cache.add(hash, script);
             (hash, compiled)
         };
@@ -299,7 +302,7 @@ impl Script {
 
     /// Returns the name of the function that runs, if it is one of a library.
     pub fn function(&self) -> Option<&str> {
-        self.state.registry.as_ref().map(|_| self.name())
+        self.engine.has_library().then(|| self.name())
     }
 
     fn name(&self) -> &str {

@@ -13,15 +13,13 @@ const MAX_BYTES: usize = 4 << 20;
 
 const REGISTER: &str = "redis.register_function";
 
-/// The functions of a library, and the global variables that it sees.
+/// The functions that a library has registered.
 pub(super) struct Registry {
     globals: Table,
-    /// The names `KEYS` and `ARGV`, which no library and no function sees.
-    args: [Value; 2],
-    /// The name `redis`, its value, and its value for libraries.
-    redis: [Value; 3],
-    /// The functions by name, while the library runs.
-    callbacks: Option<Table>,
+    /// The name `redis`, and the value that functions see.
+    redis: [Value; 2],
+    /// The functions by name. The table is fixed once the library has reached its end.
+    callbacks: Table,
     pub(super) functions: Vec<LibraryFunction>,
     /// The names of the functions in lowercase.
     names: BTreeSet<String>,
@@ -29,46 +27,34 @@ pub(super) struct Registry {
     bytes: usize,
 }
 
-impl Drop for Registry {
-    fn drop(&mut self) {
-        self.close();
-    }
-}
-
 impl Registry {
-    pub(super) const fn new(globals: Table, args: [Value; 2], redis: [Value; 3]) -> Self {
+    /// Begins a library, whose functions go into `callbacks`. `redis` has that name, its value, and its value for
+    /// libraries.
+    pub(super) fn open(globals: Table, [name, redis, shown]: [Value; 3], callbacks: Table) -> Self {
+        globals.set(&name, shown);
         Self {
             globals,
-            args,
-            redis,
-            callbacks: None,
+            redis: [name, redis],
+            callbacks,
             functions: Vec::new(),
             names: BTreeSet::new(),
             bytes: 0,
         }
     }
 
-    /// Begins a library. Gives the table that will have its functions.
-    pub(super) fn open(&mut self, call: &mut Call<'_>) {
-        self.args.iter().for_each(|name| self.globals.set(name, Value::Nil));
-        let [name, _, shown] = self.redis.clone();
-        self.globals.set(&name, shown);
-        let callbacks = call.maker().table(0, 1);
-        self.callbacks = Some(callbacks.clone());
-        call.give(callbacks);
-    }
-
     /// Ends the library. Its functions see what scripts see.
-    pub(super) fn close(&mut self) {
-        let [name, redis, _] = self.redis.clone();
+    pub(super) fn close(&self) {
+        let [name, redis] = self.redis.clone();
         self.globals.set(&name, redis);
-        self.callbacks = None;
+        self.callbacks.fix();
     }
 
     /// Runs `redis.register_function`.
     pub(super) fn register(&mut self, call: &Call<'_>) -> Result<(), Error> {
         let fail = |text: &str| coded_error(call, &format!("ERR {text}"));
-        let callbacks = self.callbacks.as_ref().ok_or_else(|| coded_error(call, NOT_LOADING))?;
+        if self.callbacks.is_fixed() {
+            return Err(coded_error(call, NOT_LOADING));
+        }
         let (function, callback) = match (call.len(), call.get(0)) {
             (1, Value::Table(options)) => named(call, options).map_err(|text| fail(&text))?,
             (1, _) => {
@@ -97,7 +83,7 @@ impl Registry {
         if !self.names.insert(function.name.to_ascii_lowercase()) {
             return Err(fail("Function already exists in the library"));
         }
-        callbacks.set(&call.maker().text(function.name.as_bytes()), callback);
+        self.callbacks.set(&call.maker().text(function.name.as_bytes()), callback);
         self.functions.push(function);
         self.bytes += bytes;
         Ok(())

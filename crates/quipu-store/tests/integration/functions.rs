@@ -1,7 +1,7 @@
 //! Libraries of functions at several sites.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, FORMAT, Replies, Reply, Store, execute};
+use quipu_store::{Cursor, Database, FORMAT, Replies, Reply, Script, Store, execute};
 
 fn store(name: &str) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -89,16 +89,79 @@ fn sites_agree_on_functions_that_were_loaded_at_the_same_time() {
     }
 }
 
+/// A library whose function `next` counts its calls.
+const COUNTS: &str = "#!lua name=c\nlocal n = 0\nlocal early = redis\n\
+    redis.register_function('next', function() n = n + 1 return n end)\n\
+    redis.register_function('late', function() early.register_function('x', function() end) end)";
+
+fn next(store: &mut Store) -> Reply {
+    call(store, &["FCALL", "next", "0"])
+}
+
 #[test]
-fn a_library_leaves_nothing_behind() {
+fn a_library_runs_once_at_each_site() {
+    let [mut paris, mut tokyo] = [store("paris"), store("tokyo")];
+    call(&mut paris, &["FUNCTION", "LOAD", COUNTS]);
+    exchange(&mut paris, &mut tokyo);
+    assert_eq!([next(&mut paris), next(&mut paris), next(&mut tokyo)], [1, 2, 1].map(Reply::Integer));
+
+    call(&mut paris, &["FUNCTION", "LOAD", &library("other", "f", "text")]);
+    call(&mut paris, &["FCALL", "late", "0"]);
+    call(&mut paris, &["FLUSHALL"]);
+    Script::forget_all(&mut paris);
+    assert_eq!(next(&mut paris), Reply::Integer(3));
+
+    call(&mut paris, &["FUNCTION", "LOAD", "REPLACE", COUNTS]);
+    assert_eq!(next(&mut paris), Reply::Integer(1));
+}
+
+#[test]
+fn a_library_that_holds_too_much_is_reset_with_a_warning() {
     let mut store = store("paris");
-    let counts = "#!lua name=c\nlocal n = 0\nlocal early = redis\n\
-                  redis.register_function('next', function() n = n + 1 return n end)\n\
-                  redis.register_function('late', function() early.register_function('x', function() end) end)";
-    call(&mut store, &["FUNCTION", "LOAD", counts]);
-    for _ in 0..2 {
-        assert_eq!(call(&mut store, &["FCALL", "next", "0"]), Reply::Integer(1));
+    let hoards = "#!lua name=h\nlocal all = {}\n\
+        redis.register_function('hoard', function() all[#all + 1] = ('x'):rep(50 * 2^20) return #all end)";
+    call(&mut store, &["FUNCTION", "LOAD", hoards]);
+    call(&mut store, &["FUNCTION", "LOAD", COUNTS]);
+    next(&mut store);
+
+    let sizes = [0; 4].map(|_| call(&mut store, &["FCALL", "hoard", "0"]));
+    assert_eq!(sizes, [1, 2, 3, 1].map(Reply::Integer));
+    assert_eq!(next(&mut store), Reply::Integer(2));
+    let log = store.scripts.take_log().messages;
+    assert!(matches!(&log[..], [(3, text)] if text.contains("reset")), "{log:?}");
+}
+
+#[test]
+fn the_variables_of_a_library_survive_collections_and_its_cycles_do_not() {
+    let code =
+        "#!lua name=a\nlocal json, kept = cjson.new(), {list = {0.125}} json.encode_number_precision(1)\n\
+        redis.register_function('f', function()
+            local cycle = {('x'):rep(1e4), cjson.new()} cycle.me = cycle
+            return {json.encode(kept), cjson.encode(kept), collectgarbage('count') < 500}
+        end)";
+    let mut store = store("paris");
+    call(&mut store, &["FUNCTION", "LOAD", code]);
+    let wanted =
+        Reply::Array(vec![bulk(r#"{"list":[0.1]}"#), bulk(r#"{"list":[0.125]}"#), Reply::Integer(1)]);
+    for _ in 0..200 {
+        assert_eq!(call(&mut store, &["FCALL", "f", "0"]), wanted);
     }
+}
+
+#[test]
+fn a_function_outlives_a_coroutine_in_which_it_was_stopped() {
+    let code = "#!lua name=a\nlocal thread = coroutine.create(function() return ('x'):rep(2^30) end)\n\
+        redis.register_function('f', function() return select(2, coroutine.resume(thread)) end)";
+    let mut store = store("paris");
+    call(&mut store, &["FUNCTION", "LOAD", code]);
+    assert!(matches!(call(&mut store, &["FCALL", "f", "0"]), Reply::Error(_)));
+    assert_eq!(call(&mut store, &["FCALL", "f", "0"]), bulk("cannot resume dead coroutine"));
+}
+
+#[test]
+fn a_library_changes_nothing_for_scripts() {
+    let mut store = store("paris");
+    call(&mut store, &["FUNCTION", "LOAD", COUNTS]);
     let late = call(&mut store, &["FCALL", "late", "0"]);
     assert!(
         matches!(&late, Reply::Error(text) if text.contains("only be called on FUNCTION LOAD")),

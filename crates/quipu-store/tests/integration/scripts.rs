@@ -82,6 +82,14 @@ fn scripts_leave_nothing_behind() {
     assert_eq!(show(&reply), wanted);
 }
 
+/// A seed of a simulation must give the same run alone as after other seeds.
+#[test]
+fn the_first_store_of_a_thread_draws_the_same_numbers_as_later_ones() {
+    let draw = || show(&run(&mut store(), &[b"EVAL", b"return math.random(1e9)", b"0"]));
+    let (first, second) = std::thread::spawn(move || (draw(), draw())).join().unwrap();
+    assert_eq!(first, second);
+}
+
 #[test]
 fn all_changes_of_a_script_are_one_frame() {
     let mut store = store();

@@ -1,6 +1,6 @@
 //! Function libraries. Each is a field of the reserved key, so it is shared, and `FLUSHALL` leaves it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,8 @@ pub struct Libraries {
     all: BTreeMap<String, Arc<Library>>,
     /// The functions by their name in lower case.
     functions: BTreeMap<String, (LibraryFunction, Hash, Arc<Library>)>,
+    /// The hashes of the libraries' code.
+    hashes: BTreeSet<Hash>,
 }
 
 impl Libraries {
@@ -70,6 +72,11 @@ impl Libraries {
         &self.all
     }
 
+    /// Returns true if the code of a library has this hash.
+    pub(crate) fn contains(&self, hash: &Hash) -> bool {
+        self.hashes.contains(hash)
+    }
+
     pub(crate) fn codes(&self) -> impl Iterator<Item = &[u8]> {
         self.all.values().map(|library| &library.code[..])
     }
@@ -83,6 +90,7 @@ impl Libraries {
             entry.or_insert_with(|| (function.clone(), hash, Arc::clone(&library)));
         }
         self.all.insert(name, library);
+        self.hashes.insert(hash);
     }
 
     /// Returns a function, with the hash of its library and the library.

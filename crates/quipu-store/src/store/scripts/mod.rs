@@ -6,7 +6,7 @@ pub(crate) mod cache;
 mod flags;
 mod libraries;
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use cache::Cache;
 pub(crate) use flags::{FLAGS, ScriptFlags, bit_of};
@@ -60,6 +60,8 @@ pub struct Scripts {
     max_memory: Option<usize>,
     /// The libraries of functions, once they were needed after a change of the reserved key.
     libraries: OnceLock<Libraries>,
+    /// Its address tells the variables of this site's libraries from those of other stores.
+    identity: Arc<()>,
 }
 
 impl Scripts {
@@ -105,6 +107,10 @@ impl Scripts {
 
     pub(crate) const fn allow_oom(&mut self, is_allowed: bool) {
         self.allows_oom = is_allowed;
+    }
+
+    pub(crate) const fn identity(&self) -> &Arc<()> {
+        &self.identity
     }
 
     pub(crate) const fn max_memory(&self) -> Option<usize> {
