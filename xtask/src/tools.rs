@@ -32,6 +32,8 @@ pub(crate) enum Tool {
     Unpacked(&'static str, &'static str),
     /// A program from conda-forge's package of the same name.
     Conda(&'static str),
+    /// The same in one version, such as `7.4`. It is linked as `PROGRAM-VERSION`, so it hides no other version.
+    CondaVersion(&'static str, &'static str),
     /// The virtual environment `target/tools/NAME`, with the packages of `xtask/requirements/NAME.txt`.
     Python(&'static str),
     /// An npm package with its version, in `target/tools/javascript`.
@@ -62,6 +64,9 @@ impl Tool {
             Self::Debian(program, _) | Self::Unpacked(program, _) | Self::Conda(program) => {
                 search_path(root).iter().any(|directory| directory.join(program).is_file())
             }
+            Self::CondaVersion(..) => {
+                search_path(root).iter().any(|directory| directory.join(self.name()).is_file())
+            }
             Self::DebianLibrary(package) => {
                 let mut query = Command::new("dpkg-query");
                 query.args(["--show", "--showformat=${db:Status-Status}", package]);
@@ -83,6 +88,7 @@ impl Tool {
             | Self::Unpacked(name, _)
             | Self::Conda(name)
             | Self::NpmPackage(name) => name.to_owned(),
+            Self::CondaVersion(program, version) => format!("{program}-{version}"),
             Self::Python(name) => format!("the Python packages of {}", requirements(name)),
             Self::NodeModules(directory) => format!("the npm packages of {directory}/package-lock.json"),
             Self::RustTarget(target) => format!("a Rust compiler for {target}"),

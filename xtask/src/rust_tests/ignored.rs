@@ -12,7 +12,7 @@ use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::tree;
 
 /// The names that a test may need, and their tools.
-const NEEDS: [(&str, &[Tool]); 14] = [
+const NEEDS: [(&str, &[Tool]); 15] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
     ("faketime", &[Tool::Debian("faketime", "faketime")]),
@@ -27,11 +27,12 @@ const NEEDS: [(&str, &[Tool]); 14] = [
     ("redis-py", &[PYTHON, PYTHON_CLIENTS]),
     // Redis is one program with several names. This package has it, and starts no service.
     ("redis-server", &[Tool::Debian("redis-check-rdb", "redis-tools")]),
+    ("redis-server-7.4", &[Tool::CondaVersion("redis-server", "7.4")]),
     ("valgrind", &[Tool::Debian("valgrind", "valgrind")]),
 ];
 
 /// The needs of tests that are only compiled for Linux.
-const LINUX_ONLY: [&str; 2] = ["faketime", "valgrind"];
+const LINUX_ONLY: [&str; 3] = ["faketime", "redis-server-7.4", "valgrind"];
 
 /// A test with the attribute `ignore`.
 #[derive(Debug, PartialEq)]

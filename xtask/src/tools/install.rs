@@ -67,7 +67,9 @@ fn describe(root: &Path, tool: Tool) -> String {
         Tool::Unpacked(_, package) => {
             format!("Debian's package {package}, unpacked into {TOOLS} (may run `sudo apt-get update`)")
         }
-        Tool::Conda(_) => format!("from conda-forge, into {}", cache(root).join("conda").display()),
+        Tool::Conda(_) | Tool::CondaVersion(..) => {
+            format!("from conda-forge, into {}", cache(root).join("conda").display())
+        }
         Tool::Python(_) | Tool::NpmPackage(_) => format!("into {TOOLS}"),
         Tool::NodeModules(project) => format!("into {project}/node_modules"),
         Tool::RustTarget(target) => toolchain::describe(root, target),
@@ -127,7 +129,10 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
     match tool {
         Tool::Debian(..) | Tool::DebianLibrary(_) => {}
         Tool::Unpacked(_, package) => unpack(&tools, package)?,
-        Tool::Conda(program) => install_from_conda(root, program)?,
+        Tool::Conda(program) => install_from_conda(root, program, program, program)?,
+        Tool::CondaVersion(program, version) => {
+            install_from_conda(root, &format!("{program}={version}"), program, &tool.name())?;
+        }
         Tool::Python(name) => {
             run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(tools.join(name)))?;
             let mut pip = Command::new(python_program(root, name, "python"));
@@ -156,21 +161,20 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
     fs::write(&path, versions).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
-/// Installs a package into a prefix of its own, unless it is cached, and links its program into the tools.
-fn install_from_conda(root: &Path, program: &str) -> Result<(), String> {
-    let prefix = cache(root).join("conda").join(program);
+/// Installs a package into a prefix of its own, unless it is cached, and links its program into the tools
+/// under a name.
+fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> Result<(), String> {
+    let prefix = cache(root).join("conda").join(name);
     let installed = prefix.join("bin").join(program);
     if !installed.exists() {
         if !answers_version("micromamba", &[]) {
-            return Err(format!(
-                "install `{program}` yourself, or install micromamba, which then provides it"
-            ));
+            return Err(format!("install `{name}` yourself, or install micromamba, which then provides it"));
         }
         let mut create = Command::new("micromamba");
         create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
-        run(create.arg(&prefix).arg(program))?;
+        run(create.arg(&prefix).arg(package))?;
     }
-    run(Command::new("ln").arg("-sf").arg(installed).arg(root.join(TOOLS).join("bin")))
+    run(Command::new("ln").arg("-sf").arg(installed).arg(root.join(TOOLS).join("bin").join(name)))
 }
 
 /// Runs apt-get as root. On a terminal, sudo may ask for a password.

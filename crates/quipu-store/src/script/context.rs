@@ -238,7 +238,7 @@ impl<'a> Context<'a> {
             return Err(coded_error(call, "ERR First argument must be a number (log level)."));
         }
         let level = u8::try_from(integer(call.get(0))).ok().filter(|level| *level < 4);
-        let level = level.ok_or_else(|| coded_error(call, "ERR Invalid debug level."))?;
+        let level = level.ok_or_else(|| coded_error(call, "ERR Invalid log level."))?;
         let mut text = Vec::new();
         for part in (1..call.len()).take(MAX_MESSAGE).filter_map(|index| call.get(index).to_bytes()) {
             text.extend((!text.is_empty()).then_some(b' '));

@@ -32,6 +32,8 @@ mod http_limits;
 #[cfg(target_os = "linux")]
 mod large_values;
 mod log_faults;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod lua;
 mod messages;
 mod metrics;
 mod migration;

@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use crate::{Client, Site, TempDir, tool_command, wait_for};
@@ -34,8 +34,15 @@ impl Redis {
 
     /// Does the same in a directory, whose file `dump.rdb` it loads.
     pub(crate) fn start_in(dir: TempDir, settings: &[&str]) -> Self {
+        Self::launch("redis-server", dir, settings)
+    }
+
+    /// Does the same with the program of this name.
+    pub(crate) fn launch(program: &str, dir: TempDir, settings: &[&str]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut command = tool_command("redis-server");
+        let mut command = tool_command(program);
+        // The locale decides how scripts compare strings.
+        command.env("LC_ALL", "C").args(["--bind", "127.0.0.1"]);
         command.args(["--port", &port.to_string(), "--save", ""]).args(settings).current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).spawn().unwrap();
         let redis = Self { child, port, dir };
@@ -57,10 +64,14 @@ impl Drop for Redis {
 fn replies_are_those_of_a_running_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
+    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
+    compare_files(&redis, &site, files.map(|file| file.unwrap().path()));
+}
+
+/// Sends the commands of each file to both servers, in RESP2 and in RESP3. Panics if a reply differs.
+pub(crate) fn compare_files(redis: &Redis, site: &Site, paths: impl IntoIterator<Item = PathBuf>) {
     let mut problems = Vec::new();
-    let scripts = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
-    for script in scripts {
-        let path = script.unwrap().path();
+    for path in paths {
         let text = fs::read_to_string(&path).unwrap();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         for version in ["HELLO 2", "HELLO 3"] {

@@ -1,0 +1,31 @@
+//! Compares scripts and numbers with Redis 7.4, the version that the server reports.
+//!
+//! `lua/programs.py` generates the programs. C leaves some of their conversions to the processor, and the server has
+//! the results of x86-64.
+
+use crate::redis::{Redis, compare_files};
+use crate::tools::{root, tool_command};
+use crate::{Site, TempDir};
+
+#[test]
+#[ignore = "needs redis-server-7.4"]
+fn doubles_are_written_as_redis_writes_them() {
+    let redis = Redis::launch("redis-server-7.4", TempDir::new(), &[]);
+    compare_files(
+        &redis,
+        &Site::start("paris", ""),
+        [root().join("crates/quipu/tests/serve/lua/numbers.txt")],
+    );
+}
+
+#[test]
+#[ignore = "needs python3 and redis-server-7.4"]
+fn random_programs_get_the_replies_of_redis() {
+    let redis = Redis::launch("redis-server-7.4", TempDir::new(), &[]);
+    let site = Site::start("paris", "");
+
+    let mut compare = tool_command("python3");
+    compare.arg("-B").arg(root().join("crates/quipu/tests/serve/lua/compare.py"));
+    let output = compare.args([site.port, redis.port].map(|port| port.to_string())).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
