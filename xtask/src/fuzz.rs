@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::command::{answers_version, cargo, run, run_quietly};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
-const TARGETS: [&str; 6] = ["binary", "json", "resp", "log", "link", "rdb"];
+const TARGETS: [&str; 7] = ["binary", "json", "resp", "log", "link", "rdb", "lua"];
 
 /// The compiler options with which libFuzzer measures coverage.
 const COVERAGE: [&str; 4] = [

@@ -1,0 +1,26 @@
+//! Lua programs. Those that compile also run for a while, because wrong instructions only show then.
+
+#![no_main]
+
+use quipu_lua::{Call, Error, Host, Machine};
+
+/// The limits of a program.
+const STEPS: u64 = 20_000;
+const BYTES: usize = 1 << 20;
+
+struct NoHost;
+
+impl Host for NoHost {
+    fn call(&mut self, _: u8, call: &mut Call<'_>) -> Result<(), Error> {
+        Err(call.error("there is no host"))
+    }
+}
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    let mut machine = Machine::new(7);
+    if let Ok(program) = machine.compile(input, "fuzz") {
+        machine.begin(&program, BYTES, 7);
+        // The program may fail, but nothing may panic.
+        let _ = machine.run(&mut NoHost, STEPS);
+    }
+});
