@@ -1,4 +1,6 @@
 //! Logging: messages for the operator.
+//!
+//! Imports: `tasks`.
 
 mod events;
 

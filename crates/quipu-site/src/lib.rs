@@ -41,7 +41,7 @@
 //!
 //! | layer | content |
 //! |---|---|
-//! | `settings.rs`, `wal.rs`, `protocol/` | what a world gives and gets: inputs, effects, messages, the WAL |
+//! | `settings.rs`, `protocol/`, `wal.rs` | what a world gives and gets: inputs, effects, messages, the WAL |
 //! | `founding/` | the agreement of new sites on the one that founds their cluster |
 //! | `consensus/` | Raft for an elected home: elections, commits, changes of voters |
 //! | `clock/` | the site's time, also if a host's clock is wrong |
@@ -84,10 +84,10 @@ pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC, Input,
     Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, SteadyTime, StoredMessage, Task,
-    TopicKind, WallTime, begins_batch,
+    TopicKind, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{Opened, Site};
-pub use wal::{Entry, MemoryWal, Wal, WalOffset};
+pub use wal::{Entry, MemoryWal, Wal};

@@ -7,9 +7,8 @@ use quipu_crdt::{ReplicaId, VersionVector, wire};
 use quipu_store::{Database, Frame, Replies, Reply, Store, execute};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::protocol::{SteadyTime, WallTime};
+use crate::protocol::{SteadyTime, WalOffset, WallTime};
 use crate::replica::Cx;
-use crate::wal::WalOffset;
 use crate::{Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal};
 
 thread_local! {

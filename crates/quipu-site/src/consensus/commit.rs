@@ -9,7 +9,7 @@ use quipu_store::{Position, Voter};
 
 use super::log::RaftLog;
 use super::voters::is_majority;
-use crate::wal::WalOffset;
+use crate::protocol::WalOffset;
 
 /// The number of syncs in progress that are told apart. Later entries wait for the last one.
 const MAX_SYNCS: usize = 1024;

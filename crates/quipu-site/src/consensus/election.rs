@@ -6,13 +6,12 @@
 use quipu_crdt::NodeName;
 use quipu_store::{Term, Voter};
 
-use crate::wal::WalOffset;
 use tracing::debug;
 
 use super::role::{Campaign, RaftRole};
 use super::voters::is_majority;
 use super::{Raft, RaftHost};
-use crate::protocol::{Ballot, RaftMessage, WallTime};
+use crate::protocol::{Ballot, RaftMessage, WalOffset, WallTime};
 
 /// The timers of elections, and the vote that waits for the disk.
 #[derive(Default)]

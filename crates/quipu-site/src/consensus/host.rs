@@ -4,8 +4,7 @@ use quipu_crdt::NodeName;
 use quipu_store::Rope;
 
 use super::log::RaftEntry;
-use crate::protocol::{Now, RaftMessage};
-use crate::wal::WalOffset;
+use crate::protocol::{Now, RaftMessage, WalOffset};
 
 /// The site around a [`Raft`](super::Raft): its clocks, its WAL, its store and its links.
 ///

@@ -18,7 +18,7 @@
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
 //! copies one, and `repair.rs` salvages a damaged one.
 //!
-//! Imports: `settings`, `site`.
+//! Imports: `protocol`, `settings`, `site`.
 
 mod backup;
 mod identity;

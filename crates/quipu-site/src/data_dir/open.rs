@@ -8,8 +8,8 @@ use quipu_store::{FrameError, Rope, Store};
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
+use crate::protocol::WalOffset;
 use crate::site::Opened;
-use crate::wal::WalOffset;
 
 /// An open directory.
 pub struct Found {

@@ -7,9 +7,8 @@ use quipu_store::{Frame, Rope};
 
 use crate::consensus::{RaftEntry, RaftHost};
 use crate::home::readiness::Handover;
-use crate::protocol::{Message, Now, RaftMessage};
+use crate::protocol::{Message, Now, RaftMessage, WalOffset};
 use crate::replica::Cx;
-use crate::wal::WalOffset;
 
 /// The state of the host between steps.
 #[derive(Default)]

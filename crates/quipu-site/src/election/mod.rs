@@ -24,10 +24,9 @@ use quipu_store::{ChainReport, ELECTED, Position, Store, Term, Voter, draft};
 
 use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
 use crate::home::Homes;
-use crate::protocol::{RaftMessage, Role};
+use crate::protocol::{RaftMessage, Role, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::{Peers, VoteLinks};
-use crate::wal::WalOffset;
 use host::{Host, HostState};
 use leader::Leader;
 use routing::Router;

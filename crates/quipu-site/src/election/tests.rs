@@ -2,9 +2,8 @@
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
-use crate::protocol::{SteadyTime, WallTime};
+use crate::protocol::{SteadyTime, WalOffset, WallTime};
 use crate::testing::{Host, store, task};
-use crate::wal::WalOffset;
 use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.

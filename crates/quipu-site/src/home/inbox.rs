@@ -10,9 +10,8 @@ use serde_bytes::ByteBuf;
 use super::ReplyTo;
 use super::previews::PreviewDigests;
 use super::scripts::LinkScripts;
-use crate::protocol::{SteadyTime, Task};
+use crate::protocol::{SteadyTime, Task, WalOffset};
 use crate::replication::MAX_SILENCE;
-use crate::wal::WalOffset;
 
 /// The time without a heartbeat after which a site may have given up its requests, in milliseconds.
 const STALL: u64 = MAX_SILENCE * 3 / 4;

@@ -45,10 +45,9 @@ use std::time::Duration;
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{ELECTED, FORMAT, Store};
 
-use crate::protocol::{Now, Task};
+use crate::protocol::{Now, Task, WalOffset};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peer, Peers};
-use crate::wal::WalOffset;
 use blocked::{Blocked, BlockedClient};
 use escrow::Escrow;
 use executor::{Executor, TaskScope, error, is_null, load_watched};

@@ -10,11 +10,10 @@ use quipu_store::{ChainReport, ELECTED, FORMAT, results_of};
 
 use super::executor::put_back;
 use super::requests::Requests;
-use crate::protocol::{MAX_CLOCK_SKEW, Task};
+use crate::protocol::{MAX_CLOCK_SKEW, Task, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use crate::wal;
-use crate::wal::WalOffset;
 
 /// Time after a start within which an elected home can still commit earlier requests, in milliseconds.
 const OPEN_FOR: u64 = 10_000 + MAX_CLOCK_SKEW;

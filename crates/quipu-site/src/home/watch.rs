@@ -12,9 +12,9 @@ use std::collections::VecDeque;
 use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::{Frame, Mode, Store, affects, draft};
 
-use crate::protocol::{Now, SteadyTime, Task};
+use crate::protocol::{Now, SteadyTime, Task, WalOffset};
 use crate::replica::{Cx, version_up_to};
-use crate::wal::{Entry, WalOffset};
+use crate::wal::Entry;
 
 /// The first format whose releases know [`BY_VERSION`]. Earlier ones take it for the digest of other content.
 const FORMAT_BY_VERSION: u8 = 6;

@@ -10,10 +10,9 @@ mod values;
 
 use quipu_crdt::{NodeName, VersionVector};
 
-use crate::protocol::Effect;
+use crate::protocol::{Effect, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
-use crate::wal::WalOffset;
 pub(crate) use membership::Membership;
 pub(crate) use values::ValueRequests;
 

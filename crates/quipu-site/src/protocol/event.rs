@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use quipu_crdt::NodeName;
 use quipu_store::{FrameError, Rope};
 
+use super::offset::WalOffset;
 use super::topic::TopicKind;
-use crate::wal::WalOffset;
 
 /// An event.
 #[derive(Clone, Copy, Debug)]

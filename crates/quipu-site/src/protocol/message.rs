@@ -7,12 +7,12 @@ use quipu_store::{FrameError, Rope};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
+use super::offset::WalOffset;
 use super::raft::RaftMessage;
 use super::task::Task;
 use super::time::Reading;
 use super::topic::TopicKind;
 use crate::protocol::SteadyTime;
-use crate::wal::WalOffset;
 
 /// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
 pub(crate) const EXTENDED_MESSAGES: u8 = 5;

@@ -2,12 +2,13 @@
 //!
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
-//! - `raft.rs`: the messages of an elected home.
+//! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL.
 //!
 //! Imports: nothing.
 
 mod event;
 mod message;
+mod offset;
 mod raft;
 mod task;
 mod time;
@@ -19,6 +20,7 @@ pub use event::{
 };
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};
+pub use offset::WalOffset;
 pub(crate) use raft::AppendedEntry;
 pub use raft::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub(crate) use task::arg_slices;

@@ -4,7 +4,8 @@ use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::Store;
 
 use super::version_up_to;
-use crate::wal::{Wal, WalOffset};
+use crate::protocol::WalOffset;
+use crate::wal::Wal;
 
 /// The latest version whose changes survive the end of the process.
 pub(crate) struct Confirmed {

@@ -4,7 +4,8 @@
 //! units of a stock it has sold or transferred, or it would sell them again. For the same reason, it must know
 //! that it has handed its keys to an elected home.
 
-use crate::wal::{Wal, WalOffset};
+use crate::protocol::WalOffset;
+use crate::wal::Wal;
 
 /// The positions in the WAL that hold frames back.
 #[derive(Default)]

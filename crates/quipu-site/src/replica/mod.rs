@@ -21,9 +21,9 @@ use quipu_store::{Frame, FrameError, Rope, Store};
 use tracing::debug;
 
 use crate::clock::Clock;
-use crate::protocol::{Effect, Message, Now, Role, SteadyTime};
+use crate::protocol::{Effect, Message, Now, Role, SteadyTime, WalOffset};
 use crate::settings::{ON_SHARED_LOG, Settings};
-use crate::wal::{self, Wal, WalOffset};
+use crate::wal::{self, Wal};
 pub use causal_buffer::CausalBuffer;
 use confirmed::Confirmed;
 use holdback::Holdback;
@@ -300,7 +300,7 @@ impl Cx<'_> {
             let is_unseen = self.store.is_unseen(&flush.bytes);
             let mut unseen = Vec::new();
             wal::scan(self.wal, WalOffset::ZERO, |frame| {
-                unseen.extend(is_unseen(frame).then(|| frame.clone()))
+                unseen.extend(is_unseen(frame).then(|| frame.clone()));
             });
             drop(is_unseen);
             let learned = self.replica.buffer.free(self.store, unseen);

@@ -10,11 +10,10 @@ use super::audience::Audience;
 use super::progress::{FrameProgress, Sender};
 use crate::protocol::{
     CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason, Role,
-    SteadyTime,
+    SteadyTime, WalOffset,
 };
 use crate::replica::{Cx, Replica, members, version_up_to};
 use crate::settings::ON_SHARED_LOG;
-use crate::wal::WalOffset;
 
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
 pub(crate) const MAX_SILENCE: u64 = 2000;

@@ -16,8 +16,8 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::{ELECTED, Frame};
 use tracing::debug;
 
-use crate::protocol::SteadyTime;
-use crate::wal::{Entry, Wal, WalOffset};
+use crate::protocol::{SteadyTime, WalOffset};
+use crate::wal::{Entry, Wal};
 
 /// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
 const PASS_ON_AFTER: u64 = 300;

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use quipu_crdt::NodeName;
 
 use super::Peer;
-use crate::protocol::Message;
+use crate::protocol::{Message, WalOffset};
 use crate::replica::Cx;
-use crate::wal::{Wal, WalOffset};
+use crate::wal::Wal;
 
 /// The first format with requests for an fsync.
 const SYNCS: u8 = 6;

@@ -34,13 +34,12 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::protocol::{
-    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage,
+    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage, WalOffset,
 };
 use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{FrameProgress, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
-use crate::wal::WalOffset;
 use keepalive::Keepalives;
 use loss::Loss;
 use parts::{Incoming, Orphan, OutgoingContent};

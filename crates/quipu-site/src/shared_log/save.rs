@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::{Mark, SYNCED_AFTER, request};
-use crate::protocol::{EngineRequest, Message, SnapshotStep, SteadyTime};
+use crate::protocol::{EngineRequest, Message, SnapshotStep, SteadyTime, WalOffset};
 use crate::replica::{Cx, members};
-use crate::wal::WalOffset;
 
 /// The first part of a snapshot.
 #[derive(Serialize, Deserialize)]

@@ -21,13 +21,13 @@ use crate::founding::Founding;
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
-use crate::protocol::{Effect, Input, Now, Reading};
+use crate::protocol::{Effect, Input, Now, Reading, WalOffset};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
-use crate::wal::{Wal, WalOffset};
+use crate::wal::Wal;
 
 /// One site of a replicated store.
 ///

@@ -11,10 +11,9 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::{Cursor, Store};
 
-use crate::protocol::{Effect, Reason, SnapshotStep, SteadyTime};
+use crate::protocol::{Effect, Reason, SnapshotStep, SteadyTime, WalOffset};
 use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
-use crate::wal::WalOffset;
 use rejoin::Rejoin;
 
 /// The snapshots that arrive, and the saved ones, which are named after the WAL position that they cover.

@@ -12,6 +12,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::elections::{self, AwaitedElection};
 use super::fences::{Doubt, EPOCHS, Fences, old_token};
+use super::locks::{locks_to_prolong, prolong};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
 use crate::database::{RESERVED, key_at};
@@ -449,6 +450,17 @@ impl Store {
             self.homes.all().values().filter(|home| home.site == me.as_str() && home.from == home.site);
         self.lag = mine.map(|home| home.lag).max().unwrap_or(0);
         self.lag > 0
+    }
+
+    /// Prolongs the locks whose home is this site by the lag of its clock, and ends that lag. Returns false, and
+    /// changes nothing, if there are too many. It looks at all keys with a TTL.
+    pub fn end_lag(&mut self) -> bool {
+        let Some(names) = locks_to_prolong(self, &[self]) else { return false };
+        for name in names {
+            prolong(self, &name);
+        }
+        self.set_lag(0);
+        true
     }
 
     /// Returns true if a site is this one, the elected home, its leader, or linked.

@@ -14,24 +14,11 @@ const MAX_PROLONGED: usize = 100_000;
 /// The time in which a home's clock may gain one millisecond, as any clock does while it is corrected.
 pub const SLEW_INTERVAL: u64 = 2000;
 
-impl Store {
-    /// Prolongs the locks whose home is this site by the lag of its clock, and ends that lag. Returns false, and
-    /// changes nothing, if there are too many. It looks at all keys with a TTL.
-    pub fn end_lag(&mut self) -> bool {
-        let Some(names) = locks_to_prolong(self, &[self]) else { return false };
-        for name in names {
-            self.prolong(&name);
-        }
-        self.set_lag(0);
-        true
-    }
-
-    /// Adds the lag of this store's clock to the TTL of a key, if it has one.
-    pub(super) fn prolong(&mut self, name: &[u8]) {
-        let expiry = self.get(name).map_or(NEVER, Content::expiry);
-        if expiry != NEVER && real_expiry(expiry) == expiry {
-            self.expire_at(name, expiry.saturating_add(self.lag));
-        }
+/// Adds the lag of a store's clock to the TTL of a key, if it has one.
+pub(super) fn prolong(store: &mut Store, name: &[u8]) {
+    let expiry = store.get(name).map_or(NEVER, Content::expiry);
+    if expiry != NEVER && real_expiry(expiry) == expiry {
+        store.expire_at(name, expiry.saturating_add(store.lag));
     }
 }
 

@@ -4,8 +4,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Position, Rope, Voter};
 
 use crate::consensus::{Raft, RaftEntry, RaftHost, RaftLog, RaftOptions};
-use crate::protocol::{Now, RaftMessage, SteadyTime, WallTime};
-use crate::wal::WalOffset;
+use crate::protocol::{Now, RaftMessage, SteadyTime, WalOffset, WallTime};
 
 pub(super) const TIMEOUT: u64 = 1000;
 

@@ -67,6 +67,7 @@ pub(super) struct Timing {
     pub(super) snapshot_after: u64,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Machine {
     pub(super) name: NodeName,
     pub(super) role: Role,

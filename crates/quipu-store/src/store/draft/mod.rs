@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use quipu_crdt::{NodeName, ReplicaId};
 
 use super::Store;
-use super::locks::locks_to_prolong;
+use super::locks::{locks_to_prolong, prolong};
 use super::missing::{MissingValues, patched};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::database::{Database, RESERVED, key_at};
@@ -174,7 +174,7 @@ pub fn prolong_locks(draft: &mut Store, source: &mut Store) -> bool {
     let Some(names) = locks_to_prolong(draft, &[source, draft]) else { return false };
     for name in names {
         load(draft, source, &name);
-        draft.prolong(&name);
+        prolong(draft, &name);
     }
     true
 }

@@ -45,7 +45,9 @@ fn a_long_script_causes_no_election_over_nats() {
         site.client().until("EXISTS k", |reply| reply.starts_with(':'));
         site
     });
-    sites.iter().for_each(|site| until_field(site, "home_spare_voters", "1"));
+    for site in &sites {
+        until_field(site, "home_spare_voters", "1");
+    }
     check_long_script(&sites[1]);
 }
 
