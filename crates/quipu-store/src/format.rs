@@ -75,3 +75,12 @@ pub(crate) const SUSPENSIONS: u8 = 7;
 
 /// The first format in which requests to the leader carry the digests of their reads.
 pub const PREVIEWS: u8 = 7;
+
+/// The first format in which the expiries of hash fields follow the rules of keys.
+pub(crate) const TIMED_FIELDS: u8 = 7;
+
+/// The first format in which the winner of concurrent writes keeps its own expiry.
+pub(crate) const RANKED_EXPIRIES: u8 = 7;
+
+/// The first format in which a removal also takes a concurrent `SET XX` or `HSETEX FXX`.
+pub(crate) const REMOVED_UPDATES: u8 = 7;

@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_deletion_survives_a_concurrent_copy_of_an_older_revision() {
         let [mut at_ann, mut at_bob, mut other] =
-            [range("ann", 2000), range("bob", 3000), range("bob", 1000)];
+            [("ann", 2000), ("bob", 3000), ("bob", 1000)].map(|(name, time)| range(name, time));
         set_shared(&mut other, USER, Some(b"on"));
         set_shared(&mut at_ann, USER, None);
         merge(&mut [&mut at_bob, &mut other]);

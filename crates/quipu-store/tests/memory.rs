@@ -36,6 +36,7 @@ fn size_of_key(commands: &[&str]) -> usize {
         if number % 100 == 0 {
             store.set_time(1_700_000_000_000 + number as u64);
             store.take_frames().for_each(drop);
+            store.expire(0, store.now(), &store.version(), 1000);
         }
         for command in commands {
             let command = command.replace("KEY", &format!("{number:08}"));
@@ -74,6 +75,26 @@ fn small_keys_take_no_more_memory_than_in_redis() {
         let size = size_of_key(commands);
         println!("{what}: {size} bytes");
         assert!(size <= max, "{what} takes {size} bytes instead of {max}");
+    }
+}
+
+#[test]
+fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() {
+    /// The size in Redis 7.4 of a hash of 4 fields, of which one has a TTL.
+    const REDIS: usize = 188;
+
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let hash = "HSET KEY field--1 value--1 field--2 1000 field--3 value--3 field--4 value--4";
+    let ttl = "HEXPIRE KEY 1000 FIELDS 1 field--2";
+    let brief = "HPEXPIRE KEY 1 FIELDS 1 field--3";
+    for (what, commands) in [
+        ("a TTL", &[hash, ttl][..]),
+        ("a TTL and an increment", &[hash, ttl, "HINCRBY KEY field--2 1"]),
+        ("a TTL, after another field has expired", &[hash, ttl, brief]),
+    ] {
+        let size = size_of_key(commands);
+        println!("{what}: {size} bytes");
+        assert!(size <= 2 * REDIS, "a hash with {what} takes {size} bytes");
     }
 }
 

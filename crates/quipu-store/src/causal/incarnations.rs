@@ -246,6 +246,18 @@ impl History {
         &self.seen[usize::from(incarnation)]
     }
 
+    /// Returns [`Self::seen_by`] for the next frame of an incarnation, which has seen `newer` changes.
+    pub(crate) fn seen_with(&self, incarnation: Incarnation, newer: &[(ReplicaId, u64)]) -> Vec<u64> {
+        let mut seen = self.seen_by(incarnation).to_vec();
+        seen.resize(self.ids.len(), 0);
+        for (id, number) in newer {
+            if let Some(at) = self.find(*id).map(usize::from) {
+                seen[at] = seen[at].max(*number);
+            }
+        }
+        seen
+    }
+
     /// Records that `by` has seen the changes of `incarnation` up to `number`.
     fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
         let row = &mut self.seen[usize::from(by)];

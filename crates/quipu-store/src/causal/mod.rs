@@ -9,4 +9,4 @@ mod incarnations;
 mod times;
 
 pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Settled, Sides};
-pub(crate) use times::{HELD, NEVER, interval, real_expiry};
+pub(crate) use times::{HELD, INTERVAL, NEVER, interval, real_expiry};

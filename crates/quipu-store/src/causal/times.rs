@@ -9,7 +9,7 @@ use super::incarnations::{Dot, Incarnation};
 
 /// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While
 /// another site is away, a list grows by at most 16 bytes in each interval.
-const INTERVAL: u64 = 200;
+pub(crate) const INTERVAL: u64 = 200;
 
 /// An expiry that never comes.
 pub(crate) const NEVER: u64 = u64::MAX;
@@ -100,6 +100,11 @@ impl Times {
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
         // The list can have begun later.
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
+    }
+
+    /// Returns true if changes that were made before a time can count as later, because their times are forgotten.
+    pub(crate) fn has_forgotten(&self, time: u64) -> bool {
+        self.rows.iter().any(|row| row.first().is_some_and(|(first, begin)| *first == 0 && *begin >= time))
     }
 
     /// Returns a time after which no interval begins.

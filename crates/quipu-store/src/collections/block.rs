@@ -30,6 +30,9 @@ const SCRATCH: usize = 64;
 /// Bits of a length that hold the form of the value.
 const FORM_BITS: u32 = 2;
 
+/// The bit of the first byte that is set once a [flagged](Packed::is_flagged) value was put.
+const FLAG: u8 = 128;
+
 /// A change to which the others of a block are compared.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
@@ -45,6 +48,11 @@ pub(crate) trait Packed: Sized {
 
     /// Returns true if the entry is to be removed.
     fn is_vacant(&self) -> bool;
+
+    /// Returns true for a rare kind of value, for which most blocks need no search.
+    fn is_flagged(&self) -> bool {
+        false
+    }
 
     /// Appends the encoded value. Returns one of four forms, or `None` if the value has no encoding.
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8>;
@@ -87,6 +95,12 @@ impl<V: Packed> Block<V> {
 
     pub(crate) const fn is_empty(&self) -> bool {
         self.bytes.is_empty()
+    }
+
+    /// Returns false if no value is [flagged](Packed::is_flagged).
+    #[inline]
+    pub(crate) fn may_have_flagged(&self) -> bool {
+        self.bytes.first().is_some_and(|first| first & FLAG != 0)
     }
 
     /// Number of bytes.
@@ -213,6 +227,7 @@ impl<V: Packed> Block<V> {
         let mut bytes = Vec::with_capacity(self.size());
         let mut value = Vec::with_capacity(SCRATCH);
         origin.write(&mut bytes);
+        bytes[0] |= self.bytes.first().map_or(0, |first| first & FLAG);
         for entry in self.entries() {
             value.clear();
             let form = pack(&entry, &mut value);
@@ -263,7 +278,11 @@ impl<V: Packed> Block<V> {
     /// Puts a value that is not vacant, unless the block would exceed `max` bytes.
     fn put_within(&mut self, place: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
         let origin = if self.is_empty() { value.origin() } else { self.origin() };
-        self.put_with(place, name, &origin, max, |bytes| value.pack(&origin, bytes))
+        let is_put = self.put_with(place, name, &origin, max, |bytes| value.pack(&origin, bytes));
+        if is_put && value.is_flagged() {
+            self.bytes[0] |= FLAG;
+        }
+        is_put
     }
 
     /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value
@@ -328,7 +347,7 @@ impl<V: Packed> Block<V> {
     /// Returns the place of the first entry.
     #[inline]
     pub(crate) fn begin(&self) -> usize {
-        self.bytes.first().map_or(0, |origin| 1 + usize::from(*origin))
+        self.bytes.first().map_or(0, |origin| 1 + usize::from(origin & !FLAG))
     }
 
     pub(crate) fn origin(&self) -> Origin {

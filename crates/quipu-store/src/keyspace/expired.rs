@@ -14,6 +14,7 @@ use serde_bytes::Bytes;
 
 use super::object::{Env, Object};
 use crate::causal::{Author, Dot, History, Incarnation, NEVER};
+use crate::types::string::expiry::open_increments;
 use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
 
 /// Hidden values of a key.
@@ -121,7 +122,7 @@ impl Object {
 
     /// Returns the sum to which an incarnation's next increment adds.
     pub(crate) fn own_increments(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
-        let increments = self.counter_at(at)?.increments_of(incarnation).cloned();
+        let increments = open_increments(&*self.counter_at(at)?, incarnation).cloned();
         increments.filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
     }
 
@@ -295,6 +296,25 @@ mod tests {
         for site in [&mut restored(&tokyo, "copy", 1), &mut paris, &mut tokyo] {
             site.set_time(START + 1000);
             assert_eq!(say(site, "SCARD k"), Reply::Integer(2));
+        }
+    }
+
+    #[test]
+    fn a_value_written_just_after_an_overridden_expiry_survives_the_removal_of_the_longer_one() {
+        for longer in ["PEXPIRE k 5000", "PERSIST k"] {
+            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+            say_all(&mut paris, "SADD k x; PEXPIRE k 9000");
+            pass(&mut paris, &mut tokyo);
+            say(&mut paris, "PEXPIRE k 1050");
+            say(&mut tokyo, longer);
+            pass(&mut tokyo, &mut paris);
+            say(&mut tokyo, "DEL k");
+
+            paris.set_time(START + 1100);
+            say(&mut paris, "SADD k y");
+            pass(&mut tokyo, &mut paris);
+
+            assert_eq!(say(&mut paris, "SISMEMBER k y"), Reply::Integer(1), "{longer}");
         }
     }
 

@@ -11,11 +11,14 @@ pub(crate) struct FieldIndex {
     ahead: BTreeSet<(u64, u32)>,
     hiding: BTreeSet<u32>,
     holding: BTreeSet<u32>,
+    /// The number of keys in which some field has notes on expiries.
+    count: usize,
 }
 
 impl FieldIndex {
     /// Notes a change of the key at a cell.
     pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
+        self.count = self.count + usize::from(new.has_notes) - usize::from(old.has_notes);
         if let Some(time) = old.next {
             self.ahead.remove(&(time, cell));
         }
@@ -34,6 +37,12 @@ impl FieldIndex {
     /// Returns all keys with a field that has expired by a time and is not hidden yet.
     pub(super) fn all_due(&self, now: u64) -> impl Iterator<Item = u32> {
         self.ahead.range(..=(now, u32::MAX)).map(|(_, cell)| *cell)
+    }
+
+    /// Returns true if no field has notes on expiries.
+    #[inline]
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.count == 0
     }
 
     /// Returns true if some visible field has an expiry.

@@ -1,7 +1,7 @@
 //! All keys of a store, and what changes do to them. The keyspace makes no changes of its own.
 //!
 //! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
-//! - `expiries.rs`: the expiries of a key, and which count. `expired.rs`: hidden values beside newer ones.
+//! - `expired.rs`: hidden values beside newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
 //! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
@@ -10,7 +10,6 @@
 
 mod content;
 mod expired;
-mod expiries;
 mod fields;
 mod ids;
 mod increments;
@@ -26,14 +25,14 @@ use std::ops::Bound;
 use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
-use crate::causal::{Author, History, Incarnation};
+use crate::causal::{Author, History, INTERVAL, Incarnation};
 use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
+pub(crate) use crate::types::expiries::Expiry;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
 pub(crate) use content::Content;
 use content::{Contents, Short, Unboxed};
-pub(crate) use expiries::Expiry;
 use fields::FieldIndex;
 use ids::CountersWithIds;
 use moves::Moves;
@@ -75,6 +74,8 @@ pub struct Keyspace {
     me: Incarnation,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
+    /// Fields, each after its key, that have notes on expiries and no value.
+    emptied_fields: Vec<[Vec<u8>; 2]>,
     /// The cells of the keys with an expiry that this site has written to in the open frame.
     written: Vec<u32>,
     /// The numbers of keys at each place.
@@ -90,6 +91,8 @@ pub struct Keyspace {
     expiries: BTreeSet<(u64, u32)>,
     /// The [cleanup time](Object::cleanup_time) and cell of each key with marks, or new beside hidden values.
     mixed: BTreeSet<(u64, u32)>,
+    /// The latest expiry that a key has had beside a concurrent one which never comes.
+    latest_overridden: u64,
     fields: FieldIndex,
     /// The keys in which fields have expired, each with their number, until the store reports them.
     expired_fields: Vec<(Vec<u8>, usize)>,
@@ -114,6 +117,7 @@ impl Keyspace {
             contents: Contents::default(),
             me,
             leftovers: Vec::new(),
+            emptied_fields: Vec::new(),
             written: Vec::new(),
             counts: Default::default(),
             cells: Default::default(),
@@ -122,6 +126,7 @@ impl Keyspace {
             expired: 0,
             expiries: BTreeSet::new(),
             mixed: BTreeSet::new(),
+            latest_overridden: 0,
             fields: FieldIndex::default(),
             expired_fields: Vec::new(),
             with_ids: CountersWithIds::default(),
@@ -174,9 +179,9 @@ impl Keyspace {
     /// Brings the hash at a cell up to the current time.
     #[cold]
     fn hide_fields(&mut self, cell: u32) {
-        let now = self.now;
+        let Self { now, seed, .. } = *self;
         let mut count = 0;
-        self.change(cell, &mut |object| count = object.hide_fields(now));
+        self.change(cell, &mut |object| count = object.hide_fields(now, seed));
         if let Some((name, _)) = self.at(cell).filter(|(_, content)| count > 0 && content.expiry() > now) {
             self.expired_fields.push((name.to_vec(), count));
         }
@@ -370,6 +375,7 @@ impl Keyspace {
         let env = Env { history, seed: self.seed };
         let Self { now, me, .. } = *self;
         let mut has_leftovers = false;
+        let mut emptied = None;
         let mut is_moved = false;
         let mut is_expiring = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
@@ -385,6 +391,9 @@ impl Keyspace {
                 // Without times, no expiry hides only a part of a key.
                 let passed = if history.times.latest() == 0 { 0 } else { object.passed(now) };
                 has_leftovers = object.has_leftovers(me, passed);
+                emptied = change
+                    .named_field()
+                    .filter(|field| object.part().is_some_and(|it: &Fields| it.is_emptied(field)));
             } else if author.dot.number() == history.known(me) {
                 // The change is being made, and not applied again.
                 is_expiring = change.writes() && object.expiry() != NEVER;
@@ -397,6 +406,7 @@ impl Keyspace {
         if has_leftovers {
             self.leftovers.push(change.key().to_vec());
         }
+        self.emptied_fields.extend(emptied.map(|field| [change.key().to_vec(), field.to_vec()]));
         if is_expiring && self.written.last() != Some(&cell) {
             self.written.push(cell);
         }
@@ -410,6 +420,11 @@ impl Keyspace {
     /// Returns the keys in which other sites may have left something that only this one can remove.
     pub(crate) const fn leftovers(&mut self) -> &mut Vec<Vec<u8>> {
         &mut self.leftovers
+    }
+
+    /// Takes the fields, each after its key, in which other sites may have left only this site's expiry.
+    pub(crate) fn take_emptied_fields(&mut self) -> Vec<[Vec<u8>; 2]> {
+        std::mem::take(&mut self.emptied_fields)
     }
 
     /// Applies a change to a collection that is alone in its key. Returns `None` if it needs the slow path.
@@ -480,9 +495,12 @@ impl Keyspace {
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
         change(object);
-        object.hide_fields(self.now);
+        object.hide_fields(self.now, self.seed);
         let new_times = object.field_times();
         if field_times != new_times {
+            if field_times.needs_table() && !new_times.needs_table() && object.compact_fields() {
+                self.moves.note(cell);
+            }
             self.fields.update(cell, field_times, new_times);
             let count = &mut self.counts[usize::from(place)].with_expiring_fields;
             *count = *count + usize::from(new_times.next.is_some()) - usize::from(field_times.next.is_some());
@@ -496,6 +514,9 @@ impl Keyspace {
         }
         self.with_ids.note(cell, object);
         let after = (object.kind().is_some(), object.expiry());
+        if after.1 == NEVER {
+            self.latest_overridden = self.latest_overridden.max(object.expiries.latest_end());
+        }
         if object.is_empty() {
             self.remove(cell);
         } else {
@@ -630,10 +651,10 @@ impl Keyspace {
         self.table.spare() + self.contents.spare()
     }
 
-    /// Returns true if some key has an expiry, or values that one has hidden.
+    /// Returns true if some key has an expiry, values that one has hidden, or an overridden one that needs a mark.
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
-        !self.expiries.is_empty() || !self.mixed.is_empty()
+        !self.expiries.is_empty() || !self.mixed.is_empty() || self.now < self.latest_overridden + INTERVAL
     }
 
     /// Returns the first expiry of all keys, or [`NEVER`].

@@ -10,12 +10,13 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::expired::Expired;
-use super::expiries::{Expiries, Expiry};
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::{Container, OVERHEAD};
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
+use crate::types::expiries::{Expiries, Expiry};
+use crate::types::hash::apply_to_field;
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, FieldTimes, Fields, HllShares, Kind,
     Members, Part, PartialSums, Parts, Scalar, Target, Typed,
@@ -166,8 +167,16 @@ impl Object {
 
     /// Hides the fields that have expired by a time, and returns how many were visible.
     #[inline]
-    pub(super) fn hide_fields(&mut self, now: u64) -> usize {
-        self.parts.find_mut::<Fields>().map_or(0, |fields| fields.set_time(now))
+    pub(super) fn hide_fields(&mut self, now: u64, seed: u64) -> usize {
+        self.parts.find_mut::<Fields>().map_or(0, |fields| fields.set_time(now, seed))
+    }
+
+    /// Turns the table of a small hash into a block. Returns false if its fields keep their cells.
+    pub(super) fn compact_fields(&mut self) -> bool {
+        self.parts.find_mut::<Fields>().is_some_and(|fields| {
+            fields.compact();
+            fields.table().is_none()
+        })
     }
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
@@ -212,15 +221,19 @@ impl Object {
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
-                self.change_scalar(at, env, |scalar| scalar.apply(change, author, env.history, mark));
+                self.change_scalar(at, env, |scalar| match at.field {
+                    None => scalar.apply(change, author, env.history, mark),
+                    Some(_) => apply_to_field(scalar, change, author, env.history, mark),
+                });
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
                     let sums = known_sums(seen, env.history);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
             Change::WriteFields { time, fields, .. } => self.write_fields(fields, *time, author, env),
-            Change::FieldExpiry { key, field, expiry } => {
-                self.change_scalar_dyn(&Target::field(key, field), env, &|it| expiry.add_to(it, author));
+            Change::UntimedExpiry { key, field, .. } | Change::Field { key, field, .. } => {
+                let apply = |scalar: &mut Scalar| apply_to_field(scalar, change, author, env.history, mark);
+                self.change_scalar_dyn(&Target::field(key, field), env, &apply);
             }
             Change::DropOwn { .. } => {
                 self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));
@@ -267,16 +280,19 @@ impl Object {
                     self.change_scalar_dyn(&Target::key(key), env, &|scalar| scalar.state(dot, value));
                 }
             }
-            Change::Free { from, until, marks, increments, .. } => {
-                let is_marked = |dot: Dot| {
-                    let (incarnation, number) = env.history.wire_id(dot);
-                    marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
-                };
-                let is_old = |dot: Dot| (*from..*until).contains(&env.history.time(dot)) && !is_marked(dot);
-                self.free(&is_old, author, increments, env);
-            }
+            Change::Free { .. } => self.apply_free(change, author, env),
             _ => {}
         }
+    }
+
+    fn apply_free(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
+        let Change::Free { from, until, marks, increments, .. } = change else { return };
+        let is_marked = |dot: Dot| {
+            let (incarnation, number) = env.history.wire_id(dot);
+            marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
+        };
+        let is_old = |dot: Dot| (*from..*until).contains(&env.history.time(dot)) && !is_marked(dot);
+        self.free(&is_old, author, increments, env);
     }
 
     fn write_fields(&mut self, fields: &[(&Bytes, &Bytes)], time: u64, author: &Author<'_>, env: Env<'_>) {

@@ -3,11 +3,11 @@
 //! A *plain* string has one written value, one expiry, and nothing else. A change whose author had seen both
 //! simply replaces or removes them. The result is that of [`Object::apply`], which takes several times as long.
 
-use super::expiries::Expiry;
 use super::object::Object;
 use crate::causal::{Author, History, NEVER};
+use crate::types::expiries::{Expiry, RANKED};
 use crate::types::string::is_seen;
-use crate::types::string::value::{ScalarWrite, Value};
+use crate::types::string::value::{ScalarWrite, Value, clock};
 use crate::types::{Change, Scalar, Target};
 
 /// The effect of a change on a plain string.
@@ -43,7 +43,7 @@ pub(super) fn create(change: &Change<'_>, author: &Author<'_>, history: &History
     else {
         return None;
     };
-    let write = ScalarWrite { dot: author.dot, at: *time, value: Value::new(value) };
+    let write = ScalarWrite { dot: author.dot, at: *time & !RANKED, value: Value::new(value) };
     let mut object = Object { scalar: Scalar::of_write(write), ..Object::default() };
     object.expiries.add(Expiry::of_write(author.dot, *time, history));
     Some(object)
@@ -68,13 +68,13 @@ pub(super) fn apply(
         Change::Write { at: Target { field: None, .. }, time, value, keeps_expiry: false, .. }
             if follows_all_writes(old_expiry) =>
         {
-            (write.dot, write.at) = (author.dot, *time);
+            (write.dot, write.at) = (author.dot, *time & !RANKED);
             write.value.set(value);
             *expiry = Expiry::of_write(author.dot, *time, history);
             Some(NEVER)
         }
         Change::Expiry { since, until, keeps, .. }
-            if keeps.is_empty() && since < until && follows_all_writes(*until) =>
+            if keeps.is_empty() && clock(*since) < *until && follows_all_writes(*until) =>
         {
             *expiry = Expiry { dot: author.dot, since: *since, until: *until };
             Some(*until)

@@ -4,10 +4,10 @@
 //! every site can tell new values from old. These stay while a site may have prolonged them.
 
 use std::collections::BTreeSet;
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 
-use crate::causal::{Dot, History, real_expiry};
-use crate::keyspace::{Expiry, Keyspace, NEVER, Object};
+use crate::causal::History;
+use crate::keyspace::{Expiry, Keyspace, Object};
 use crate::types::hash::Place;
 use crate::types::{Fields, Scalar};
 
@@ -137,19 +137,6 @@ pub(super) fn kept_expiries(object: &Object, history: &History, since: u64, unti
         return None;
     }
     let hides_more = since > 0 && object.has(&|dot| is_hidden(dot) && !is_new(dot));
-    let kept = object.expiries.iter().filter(|expiry| !goes(expiry)).map(|expiry| expiry.until);
+    let kept = object.expiries.in_force().filter(|expiry| !goes(expiry)).map(|expiry| expiry.until);
     Some(kept.chain(hides_more.then_some(passed)).collect())
-}
-
-/// Returns the start and the end of the expiry that a frame with a write must repeat. Returns `None` if the key
-/// has none, or if one of the frame's changes, which are `open`, has set it.
-pub(super) fn expiry_to_retain(object: &Object, open: &Range<Dot>) -> Option<(u64, u64)> {
-    let until = object.expiry();
-    let is_in_frame =
-        object.expiries.iter().any(|expiry| expiry.until == until && open.contains(&expiry.dot));
-    // A held expiry belongs to a followed Redis, which alone decides when the key ends.
-    if until == NEVER || real_expiry(until) != until || is_in_frame || !object.has_value() {
-        return None;
-    }
-    Some((object.expiries.alive_since(object.hidden_until())?, until))
 }

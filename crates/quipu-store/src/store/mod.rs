@@ -3,6 +3,7 @@
 //! [`Store`] composes parts, each with its own state and methods. Its own methods need several parts:
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
+//! - `fields.rs`: the writes to hash fields with expiries.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //! - `chain.rs`: the chain of an elected home. `draft/`: the copy in which its leader decides.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: the end of a home's lag.
@@ -16,6 +17,7 @@
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
 //! - `races.rs`: concurrent writes whose replies contradict each other.
+//! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must take.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
 //! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`,
@@ -29,6 +31,7 @@ mod events;
 mod eviction;
 mod expiry;
 mod fences;
+pub(crate) mod fields;
 mod flush;
 mod homes;
 mod locks;
@@ -45,6 +48,7 @@ mod site_names;
 mod snapshot;
 mod sums;
 mod tracking;
+pub(crate) mod updates;
 mod watches;
 mod writes;
 
@@ -84,6 +88,7 @@ pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
 pub use tracking::{ReadTracker, Stale, StaleKey};
+use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
 
@@ -142,6 +147,7 @@ pub struct Store {
     sweep: ExpirySweep,
     field_sweeps: FieldSweeps,
     missing: MissingValues,
+    updates: Updates,
     save: Option<Box<Save>>,
     lookups: Lookups,
     me: Incarnation,
@@ -216,6 +222,7 @@ impl Store {
             sweep: ExpirySweep::default(),
             field_sweeps: FieldSweeps::default(),
             missing: MissingValues::default(),
+            updates: Updates::default(),
             save: None,
             lookups: Lookups::default(),
             me: 0,

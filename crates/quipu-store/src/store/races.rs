@@ -6,19 +6,26 @@
 //! replay of the WAL nor a frame in causal order reports any. Races never affect the content.
 //!
 //! - `claims.rs`: the claims of this site's replies. `detect.rs`: their comparison with a received frame.
+//! - `expiry.rs`: TTLs that arrive after this site has written to their key.
 //! - `tally.rs`: the races that were found. `prefix.rs`: the key prefix under which a race is counted.
 
 mod claims;
 mod detect;
+mod expiry;
 mod prefix;
 mod tally;
 
 use std::hash::Hash;
 
+use quipu_crdt::NodeName;
+
 use super::Store;
+use crate::database::key_at;
+use crate::frame::Parsed;
 use claims::{Claim, Claims, Direction, KeyHash};
 use detect::Budget;
 pub(super) use detect::find_races;
+use tally::Sighting;
 pub use tally::{Race, RaceKind, RaceTally};
 
 /// Maximum number of claims for the members of one command, so that a large one does not displace all others.
@@ -80,6 +87,35 @@ pub(crate) fn note_created(store: &mut Store, key: &[u8]) {
 /// Notes that the latest change has replaced a string whose old value is the reply.
 pub(crate) fn note_swapped(store: &mut Store, key: &[u8]) {
     note(store, key, Claim::Swapped);
+}
+
+/// Notes that the latest change has replaced a string or a field because it existed.
+pub(super) fn note_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>) {
+    note(store, key, Claim::Updated(None));
+    if let Some(field) = field {
+        note(store, key, store.races.claims.of_update(field));
+    }
+}
+
+/// Counts a race that was not found through a claim.
+pub(super) fn report(store: &mut Store, kind: RaceKind, name: &[u8], member: Option<&[u8]>, site: NodeName) {
+    store.races.found.add(&Sighting { kind, key: key_at(name), member, site, time: store.now });
+}
+
+/// Counts the expiries in a frame for which this store no longer knows which values were written before them.
+pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
+    for change in &frame.changes {
+        let is_forgotten = change.expiry().is_some_and(|(_, until)| store.history.times.has_forgotten(until));
+        if is_forgotten && store.has(change.key()) {
+            report(
+                store,
+                RaceKind::Expiry,
+                change.key(),
+                change.named_field(),
+                frame.header.incarnation.node,
+            );
+        }
+    }
 }
 
 /// Notes that the latest change has deleted a key which existed.

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use crate::causal::{Dot, HELD, real_expiry};
 use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::number::Number;
+use crate::types::string::expiry::FieldChange;
 use crate::types::{Change, Kind};
 
 /// Maximum memory for the notes on clients' changes, in bytes.
@@ -140,6 +141,14 @@ impl Replay {
         match (change, change.field()) {
             (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => self.forget_increment(key, field),
+            (
+                Change::Field {
+                    field, change: FieldChange::Write { .. } | FieldChange::Delete { .. }, ..
+                },
+                _,
+            ) => {
+                self.forget_increment(key, field);
+            }
             (Change::WriteFields { fields, .. }, _) => {
                 fields.iter().for_each(|(field, _)| self.forget_increment(key, field));
             }

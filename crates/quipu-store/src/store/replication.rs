@@ -9,11 +9,11 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::events::{EventOrigin, FILTER_FIELD};
-use super::expiry::expiry_to_retain;
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
-use super::races::find_races;
+use super::races::{find_races, report_forgotten_times};
 use super::writes::TIMES;
+use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::{EVENTS, RETAINED_EXPIRIES, TIMED};
@@ -98,7 +98,8 @@ impl Store {
         let mut key = Vec::new();
         for cell in written {
             let Some((name, Content::Object(object))) = self.keys.at(cell) else { continue };
-            let Some((since, until)) = expiry_to_retain(object, &open) else { continue };
+            let retained = object.expiries.to_retain(object.hidden_until(), &open);
+            let Some((since, until)) = retained.filter(|_| object.has_value()) else { continue };
             name.clone_into(&mut key);
             // Unlike `make`, this leaves the increments of a counter pending, for their compact encoding.
             let change = Change::Retain { key: Bytes::new(&key), since, until };
@@ -130,6 +131,9 @@ impl Store {
     pub(crate) fn seal(&mut self) {
         for key in std::mem::take(self.keys.leftovers()) {
             self.drop_leftovers(&key);
+        }
+        for [key, field] in self.keys.take_emptied_fields() {
+            fields::drop_leftovers(self, &key, &field);
         }
         self.retain_expiries();
         for (cell, before) in self.keys.take_fractions() {
@@ -276,6 +280,7 @@ impl Store {
         if header.first != self.history.known(incarnation) + 1 || !has_arrived {
             return Ok(Receipt::Early);
         }
+        updates::remove_missed(self, &parsed, incarnation);
         self.seal();
         if header.time > self.now && self.history.are_of_one_site(incarnation, self.me) {
             // An earlier incarnation of this site has told others that it hides what expired until then.
@@ -292,7 +297,9 @@ impl Store {
             self.history.times.note(incarnation, header.first, header.time);
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIMES) < self.now;
-            if is_late && parsed.changes.iter().any(Change::is_of_expiries) {
+            let is_of_expiries = |it: &Change<'_>| it.is_of_expiries() || matches!(it, Change::Field { .. });
+            if is_late && parsed.changes.iter().any(is_of_expiries) {
+                report_forgotten_times(self, &parsed);
                 self.history.backdate_seen(incarnation, header.time);
                 self.feed.interrupt();
             }

@@ -8,16 +8,18 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::eviction::{EvictionPool, Policy};
-use super::expiry::{FoundField, kept_expiries};
+use super::expiry::kept_expiries;
+use super::fields;
 use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
-use crate::causal::{Dot, HELD, real_expiry};
+use crate::causal::{Dot, HELD};
 use crate::database::{Databases, RESERVED};
-use crate::format::TIMED;
+use crate::format::{RANKED_EXPIRIES, TIMED};
 use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED, plain};
 use crate::number::Number;
 use crate::protocol::Result;
+use crate::types::expiries::NewExpiry;
 use crate::types::stock::is_stock;
-use crate::types::string::expiry::{FieldExpiry, expiry_dots};
+use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
 
@@ -41,7 +43,7 @@ pub(crate) trait Portable {
 pub(super) const TIMES: u64 = 600_000;
 
 /// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
-const TAKEOVER: u64 = 2_000;
+pub(super) const TAKEOVER: u64 = 2_000;
 
 impl Store {
     /// Prepares a key for a new value. If the key has expired, it begins anew.
@@ -50,11 +52,19 @@ impl Store {
             return;
         }
         let Some(content) = self.keys.content(key) else { return };
-        let expiry = content.expiry();
-        match content.object().map_or(0, |object| self.passed_in(object)) {
-            0 if expiry <= self.now || expiry != NEVER && !content.is_alive() => self.clear(key),
-            0 => {}
-            passed => self.mark(key, passed),
+        let Some(object) = content.object() else { return };
+        let expiry = object.expiry();
+        let passed = self.passed_in(object);
+        if passed == 0 && (expiry <= self.now || expiry != NEVER && !content.is_alive()) {
+            return self.clear(key);
+        }
+
+        let (is_visible, kept) = (|| self.has(key), || object.kept(passed, &self.history));
+        if self.format >= TIMED
+            && let Some(mark) = object.expiries.new_mark(self.me, self.now, passed, is_visible, kept)
+        {
+            let NewExpiry { since, until, keeps } = mark;
+            self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
         }
     }
 
@@ -65,20 +75,6 @@ impl Store {
 
     fn passed_in(&self, object: &Object) -> u64 {
         if self.format < TIMED { 0 } else { object.passed(self.now) }
-    }
-
-    /// Says that this site writes to a key after an expiry.
-    fn mark(&mut self, key: &[u8], passed: u64) {
-        let Some(object) = self.keys.object(key) else { return };
-        if object.expiries.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
-            return;
-        }
-        // An expiry that was retained for hidden values does not apply to the new ones.
-        let is_ahead = |expiry: &&Expiry| expiry.until > passed && (!expiry.is_retained() || self.has(key));
-        let ahead = object.expiries.iter().filter(is_ahead).map(|expiry| expiry.until);
-        let keeps = ahead.chain(object.kept(passed, &self.history)).collect();
-        let since = self.now.max(passed);
-        self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
     }
 
     pub(crate) fn clear(&mut self, key: &[u8]) {
@@ -107,20 +103,7 @@ impl Store {
 
     /// Sets the time from which a key is hidden.
     pub(crate) fn set_expiry(&mut self, key: &[u8], until: u64) {
-        if self.format < TIMED {
-            return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
-        }
-        let object = self.keys.object(key);
-        let passed = object.map_or(0, |object| self.passed_in(object));
-        let mut since = self.now.max(passed);
-        let mut keeps = Vec::new();
-        if let Some(object) = object {
-            since = since.min(object.expiries.alive_since(passed).unwrap_or(NEVER));
-            keeps = object.kept(passed, &self.history);
-        }
-        // Another site's clock can be ahead.
-        let until = until.max(passed + 1);
-        self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
+        self.write_expiry(key, until, false);
     }
 
     /// Sets an expiry. If the expiry has passed, the key is removed at once.
@@ -131,6 +114,38 @@ impl Store {
         } else {
             self.set_expiry(key, expiry);
         }
+    }
+
+    /// Sets the expiry of the string that the same command has written, as [`Self::expire_at`] does.
+    pub(crate) fn expire_written(&mut self, key: &[u8], expiry: u64) {
+        let expiry = if expiry == NEVER { NEVER } else { self.replay.held(expiry) };
+        if expiry <= self.now() {
+            self.clear(key);
+        } else {
+            self.write_expiry(key, expiry, true);
+        }
+    }
+
+    fn write_expiry(&mut self, key: &[u8], until: u64, is_of_write: bool) {
+        if self.format < TIMED {
+            return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
+        }
+
+        let new = self.keys.object(key).map(|object| {
+            let passed = self.passed_in(object);
+            let rank = match is_of_write {
+                _ if self.format < RANKED_EXPIRIES => None,
+                true => object.scalar.write_by(|dot| dot.incarnation() == self.me).map(|(time, _)| time),
+                false => {
+                    let has_write = || object.strings().any(|string| string.write_by(|_| true).is_some());
+                    object.expiries.rank_to_inherit(passed, has_write)
+                }
+            };
+            object.expiries.new_expiry(self.now, passed, until, rank, object.kept(passed, &self.history))
+        });
+        let NewExpiry { since, until, keeps } =
+            new.unwrap_or(NewExpiry { since: self.now, until: until.max(1), keeps: Vec::new() });
+        self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
     }
 
     /// Removes the expiry of a key. Returns false if there is none.
@@ -166,28 +181,15 @@ impl Store {
                 if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
             }
         }
-        let fields = self.expire_fields(since, until, known_by_all, max);
+        let fields = fields::free(self, since, until, known_by_all, max);
+        if since == 0 {
+            self.updates.forget(known_by_all.of(self.id()));
+        }
         // No expiry needs the times of older changes any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
         self.history.times.forget(needed.saturating_sub(TIMES));
         due.len().max(fields)
-    }
-
-    /// Removes at most `max` expired fields, and returns their number. The arguments are those of [`Self::expire`].
-    fn expire_fields(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
-        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
-        let is_due = |time, field: &Scalar| {
-            (time + TAKEOVER <= until || expiry_dots(field).any(|dot| dot.incarnation() == self.me))
-                && expiry_dots(field).all(is_known)
-                && !field.has(&|dot| self.history.time(dot) < since)
-        };
-        let sweep = &mut self.field_sweeps.expired[usize::from(since > 0)];
-        let due = sweep.find(&self.keys, self.keys.fields().hiding(), &(0..=until), max, &is_due);
-        for FoundField { key, field, .. } in &due {
-            self.clear_field(key, field);
-        }
-        due.len()
     }
 
     /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
@@ -268,7 +270,11 @@ impl Store {
             }
             Some(content) => content.counter_at(&at),
         };
-        let folded = scalar.and_then(|scalar| self.sums().folded(&scalar, self.format));
+        let is_whole =
+            |scalar: &Scalar| timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now);
+        let folded = scalar
+            .filter(|scalar| is_whole(scalar))
+            .and_then(|scalar| self.sums().folded(&scalar, self.format));
         if let Some(FoldedSum { last, total, seen }) = folded {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();
             self.change(&Change::Fold { at, last, total, seen });
@@ -286,47 +292,6 @@ impl Store {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
         self.change(&Change::Clear { at, seen: borrowed(&sums) });
-    }
-
-    /// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
-    pub(crate) fn expire_field_at(&mut self, key: &[u8], field: &[u8], expiry: u64) -> bool {
-        let expiry = if expiry == NEVER { NEVER } else { self.replay.held(expiry) };
-        let stays = expiry > self.now;
-        if stays {
-            self.set_field_expiry(key, field, expiry, false);
-        } else {
-            self.clear_field(key, field);
-        }
-        stays
-    }
-
-    /// Prepares a field for an increment. An expired field begins anew, and any other retains its expiry.
-    pub(crate) fn refresh_field(&mut self, key: &[u8], field: &[u8]) {
-        let index = self.keys.fields();
-        if !index.has_any() && index.hiding().is_empty() {
-            return;
-        }
-        let Some(fields) = self.keys.content(key).and_then(Content::part::<Fields>) else { return };
-        let Some(until) = fields.expiry(field).filter(|until| *until < HELD) else { return };
-        if until <= self.now {
-            self.clear_field(key, field);
-            if self.retains_expiries() {
-                // A concurrent increment has retained the passed expiry, which would hide the new value, too.
-                self.set_field_expiry(key, field, NEVER, true);
-            }
-        } else if self.retains_expiries() {
-            let open = self.open_changes();
-            if !fields.scalar(field).is_some_and(|scalar| expiry_dots(&scalar).any(|dot| open.contains(&dot)))
-            {
-                self.set_field_expiry(key, field, until, true);
-            }
-        }
-    }
-
-    fn set_field_expiry(&mut self, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
-        let scalar = self.keys.content(key).and_then(|content| content.part::<Fields>()?.scalar(field));
-        let expiry = FieldExpiry::new(scalar.as_deref(), until, is_retained);
-        self.change(&Change::FieldExpiry { key: Bytes::new(key), field: Bytes::new(field), expiry });
     }
 
     /// Writes a field of the reserved key.
@@ -370,7 +335,7 @@ impl Store {
         self.free_scores(key, &self.sums().in_scores(content, |_| true));
     }
 
-    fn sums_in_field(&self, at: &Target<'_>) -> OwnedSums {
+    pub(super) fn sums_in_field(&self, at: &Target<'_>) -> OwnedSums {
         self.keys.content(at.key).map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
@@ -388,8 +353,8 @@ impl Store {
         let is_due = |_, field: &Scalar| expiry_dots(field).all(may_release);
         let holding = self.keys.fields().holding();
         let fields = self.field_sweeps.held.find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
-        for FoundField { key, field, expiry } in fields {
-            self.set_field_expiry(&key, &field, real_expiry(expiry).max(self.now + 1), false);
+        for field in &fields {
+            fields::release(self, field);
         }
         for (key, expiry) in due {
             // A key whose time has passed expires as others do, so a concurrent extension still counts.

@@ -6,6 +6,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::chain::Chain;
+use super::expiries::NewExpiry;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::RESERVED;
@@ -13,7 +14,7 @@ use crate::format::OLDEST;
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
-use crate::types::string::expiry::FieldExpiry;
+use crate::types::string::expiry::{FieldChange, UntimedExpiry};
 
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,7 +33,7 @@ pub(crate) enum Change<'a> {
     Write {
         #[serde(borrow)]
         at: Target<'a>,
-        /// The author's wall clock in milliseconds.
+        /// The author's wall clock in milliseconds. The high bits can have an epoch, and [`RANKED`](super::expiries::RANKED).
         time: u64,
         value: &'a Bytes,
         keeps_expiry: bool,
@@ -124,8 +125,8 @@ pub(crate) enum Change<'a> {
     /// Repeats the expiry that the author saw when it wrote to the key in this frame. `since` is as in
     /// [`Change::Expiry`]. Since format 6.
     Retain { key: &'a Bytes, since: u64, until: u64 },
-    /// Sets or retains the expiry of a hash field. Since format 6.
-    FieldExpiry { key: &'a Bytes, field: &'a Bytes, expiry: FieldExpiry },
+    /// Sets or retains the expiry of a hash field. Only in format 6.
+    UntimedExpiry { key: &'a Bytes, field: &'a Bytes, expiry: UntimedExpiry },
     /// Writes fields of a hash in order, each like a [`Change::Write`] without `seen`. Since format 6.
     WriteFields {
         key: &'a Bytes,
@@ -136,6 +137,13 @@ pub(crate) enum Change<'a> {
     },
     /// Begins the chain of an elected home, or notes its term and its voters. Since format 6.
     Chain(Chain),
+    /// Changes the expiries of a hash field, or its value apart from them. Since format 7.
+    Field {
+        key: &'a Bytes,
+        field: &'a Bytes,
+        #[serde(borrow)]
+        change: FieldChange<'a>,
+    },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -235,12 +243,14 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(
+        if matches!(self, Self::Field { .. }) {
+            7
+        } else if matches!(
             self,
             Self::Series { .. }
                 | Self::Mode { .. }
                 | Self::Event { .. }
-                | Self::FieldExpiry { .. }
+                | Self::UntimedExpiry { .. }
                 | Self::WriteFields { .. }
                 | Self::Retain { .. }
                 | Self::Chain(_)
@@ -270,7 +280,7 @@ impl Change<'_> {
         use Change::{Add, Hll, Increment, Part, Patch, Write};
         match self {
             Part { change, .. } => change.adds(),
-            Self::WriteFields { .. } => true,
+            Self::WriteFields { .. } | Self::Field { change: FieldChange::Write { .. }, .. } => true,
             Self::Bit { digit, .. } => *digit != Digit::Zero,
             _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
         }
@@ -283,6 +293,14 @@ impl Change<'_> {
             | Self::Clear { at, .. }
             | Self::Fold { at, .. } => at.field.map(|field| &field[..]),
             _ => None,
+        }
+    }
+
+    /// Returns the field, also of a change that concerns its expiries.
+    pub(crate) fn named_field(&self) -> Option<&[u8]> {
+        match self {
+            Self::UntimedExpiry { field, .. } | Self::Field { field, .. } => Some(field),
+            _ => self.field(),
         }
     }
 
@@ -321,6 +339,17 @@ impl Change<'_> {
         }
     }
 
+    /// Returns the start and the end of the expiry or the mark that the change sets on a key or a field.
+    pub(crate) const fn expiry(&self) -> Option<(u64, u64)> {
+        match self {
+            Self::Expiry { since, until, .. }
+            | Self::Field { change: FieldChange::Expiry(NewExpiry { since, until, .. }), .. } => {
+                Some((*since, *until))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns true if the change removes everything that the author had seen under its key.
     pub(crate) const fn removes_key(&self) -> bool {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
@@ -343,7 +372,8 @@ impl Change<'_> {
             | Self::Part { key, .. }
             | Self::Expiry { key, .. }
             | Self::Retain { key, .. }
-            | Self::FieldExpiry { key, .. }
+            | Self::UntimedExpiry { key, .. }
+            | Self::Field { key, .. }
             | Self::WriteFields { key, .. }
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,

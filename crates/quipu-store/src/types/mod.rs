@@ -6,6 +6,7 @@
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
+//! - `expiries.rs`: the expiries of a key or a field, and which count.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 //!
@@ -15,6 +16,7 @@
 pub(crate) mod chain;
 pub(crate) mod change;
 pub(crate) mod counter;
+pub(crate) mod expiries;
 pub(crate) mod hash;
 pub(crate) mod hll;
 pub(crate) mod list;

@@ -8,6 +8,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::string::Scalar;
+use super::string::expiry::update_notes;
 use crate::causal::{Dot, History, Sides};
 use crate::collections::{Block, Container, Either, Table};
 
@@ -189,14 +190,18 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         other.iter().for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let ours = std::mem::take(self);
         let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
         for (side, map) in [&ours, other].into_iter().enumerate() {
             map.iter().for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
         }
         let large = self.large_mut(seed);
-        let merged = pairs.iter().map(|(name, [ours, theirs])| (name, ours.merged(theirs, sides)));
+        let merged = pairs.iter().map(|(name, [ours, theirs])| {
+            let mut scalar = ours.merged(theirs, sides);
+            update_notes(&mut scalar, history);
+            (name, scalar)
+        });
         for (name, scalar) in merged.filter(|(_, scalar)| !scalar.is_empty()) {
             large.change(name, |known| *known = scalar);
         }

@@ -1,5 +1,6 @@
 //! A small type that uses everything a new one needs. No other file knows it, except the list of types.
 
+mod fields;
 mod forms;
 mod lists;
 mod streams;

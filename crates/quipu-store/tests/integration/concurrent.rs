@@ -266,6 +266,47 @@ fn a_value_does_not_get_the_expiry_of_another() {
     case("SET k u EX 50", "SET k v KEEPTTL", "GET k", "TTL k", "50");
 }
 
+/// Checks a case like [`case`], in the newest format. `later` runs one second after `first`.
+fn timed_case(before: &str, first: &str, later: &str, answers: &[(&str, &str)]) {
+    for (one, other) in [(0, 1), (1, 0)] {
+        let mut sites = Sites::apart(FORMAT, before, (one, first), (other, later), 1000);
+        sites.stores[one].set_time(BEGIN + 1000);
+        for (question, answer) in answers {
+            let shown = [0, 1].map(|site| show(&sites.call(site, question)));
+            assert_eq!(shown, [*answer; 2], "{before} | {first} || {later}: {question}");
+        }
+    }
+}
+
+#[test]
+fn the_later_write_keeps_its_own_ttl() {
+    for (first, later, ttl) in [
+        ("SET k v", "SET k w EX 100", "100"),
+        ("SET k v", "SETEX k 100 w", "100"),
+        ("SET k v", "SET k w; EXPIRE k 100", "100"),
+        ("SET k v EX 5000", "SET k w EX 50", "50"),
+        ("SET k v EX 50", "SET k w EX 5000", "5000"),
+        ("SET k v EX 100", "SET k w", "-1"),
+    ] {
+        timed_case("SET other 1", first, later, &[("GET k", "w"), ("TTL k", ttl)]);
+    }
+}
+
+#[test]
+fn a_removal_takes_a_concurrent_update_but_no_value_that_was_written_anew() {
+    for (update, removal, value) in [
+        ("SET k v XX EX 600", "DEL k", "nothing"),
+        ("SET k v XX; SET k w XX KEEPTTL", "DEL k", "nothing"),
+        ("SET k v XX", "FLUSHALL", "nothing"),
+        ("SET k v XX", "DEL k; SET k new", "new"),
+        ("SET k v XX; SET k new", "DEL k", "new"),
+        ("SET k new; SET k newer XX", "DEL k", "newer"),
+    ] {
+        timed_case("SET k old EX 600", update, removal, &[("GET k", value)]);
+        timed_case("SET k old EX 600", removal, update, &[("GET k", value)]);
+    }
+}
+
 #[test]
 fn sketches_are_united() {
     case("PFADD k a", "PFADD k b", "PFADD k c b", "PFCOUNT k", "3");

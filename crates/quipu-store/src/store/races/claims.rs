@@ -29,6 +29,8 @@ pub(super) enum Claim {
     Created,
     /// The key existed.
     Deleted,
+    /// The key existed, or the field with a hash, and the write was made only because of that.
+    Updated(Option<u64>),
     /// The reply was the previous string.
     Swapped,
     /// The reply was the length of the list.
@@ -93,6 +95,11 @@ impl Claims {
         Claim::Member(direction, self.hasher.hash_one(member))
     }
 
+    /// Returns the claim to have updated a field.
+    pub(super) fn of_update(&self, field: &[u8]) -> Claim {
+        Claim::Updated(Some(self.hasher.hash_one(field)))
+    }
+
     /// Returns the slot and the hash of a claim.
     #[inline]
     #[expect(clippy::cast_possible_truncation, reason = "the slot is below `SLOTS`")]
@@ -107,6 +114,7 @@ impl Claims {
             Claim::Swapped => (9, 0),
             Claim::Pushed => (10, 0),
             Claim::Checked(client) => (11, client),
+            Claim::Updated(field) => (15, field.unwrap_or(0)),
         };
         // Fibonacci hashing: the high bits of the product depend on all bits of the claim.
         let hash = (key.rotate_left(32) ^ (detail << 4 | tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

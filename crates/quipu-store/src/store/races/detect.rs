@@ -5,14 +5,18 @@
 use std::hash::Hash;
 
 use super::claims::{Claim, Claims, Direction, KeyHash};
+use super::expiry::LateExpiry;
 use super::tally::{RaceKind, Sighting};
-use crate::causal::{Dot, Incarnation};
+use crate::causal::{Dot, History, Incarnation};
 use crate::database::{RESERVED, key_at};
 use crate::frame::Parsed;
 use crate::keyspace::{Content, Keyspace};
+use crate::number::Number;
 use crate::store::Store;
+use crate::types::expiries::Expiry;
 use crate::types::list::ListChange;
 use crate::types::stock::is_stock;
+use crate::types::string::expiry::FieldChange;
 use crate::types::string::value::clock;
 use crate::types::string::{Digit, Rule};
 use crate::types::zset::ScoreChange;
@@ -32,18 +36,19 @@ enum Lane {
     Increments,
     Lists,
     Members,
+    Expiries,
 }
 
 /// A token bucket for each [`Lane`]. It limits the CPU time of the detector, whatever the rate of writes.
 pub(super) struct Budget {
-    checks: [u64; 4],
+    checks: [u64; 5],
     /// The time of the latest refill.
     time: u64,
 }
 
 impl Default for Budget {
     fn default() -> Self {
-        Self { checks: [MAX_CHECKS; 4], time: 0 }
+        Self { checks: [MAX_CHECKS; 5], time: 0 }
     }
 }
 
@@ -70,9 +75,9 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     if seen >= store.last_number() {
         return;
     }
-    let (keys, now, me) = (&store.keys, store.now, store.me);
+    let (keys, history, now, me) = (&store.keys, &store.history, store.now, store.me);
     let super::Races { found, claims, budget, .. } = &mut store.races;
-    let mut unseen = Unseen { keys, claims, now, me, seen, checks: 0 };
+    let mut unseen = Unseen { keys, history, claims, now, me, seen, checks: 0 };
     let site = frame.header.incarnation.node;
     let mut checked = 0;
     let mut settle = |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
@@ -96,7 +101,8 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     while budget.has_room(Lane::Increments)
         && let Some(increment) = increments.next()
     {
-        settle(budget, Lane::Increments, 1, increment.key, unseen.increment(&Target::key(increment.key)));
+        let race = unseen.increment(&Target::key(increment.key), &increment.by());
+        settle(budget, Lane::Increments, 1, increment.key, race);
     }
     found.skip(wanted - checked);
 }
@@ -107,6 +113,7 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         Change::Write { .. } | Change::WriteFields { .. } | Change::Patch { .. } | Change::Bit { .. } => {
             Lane::Values
         }
+        Change::Field { change: FieldChange::Write { .. }, .. } => Lane::Values,
         Change::Increment { .. }
         | Change::Part { change: AnyChange::SortedSet(ScoreChange::Increment { .. }), .. } => {
             Lane::Increments
@@ -115,7 +122,9 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         Change::Add { .. }
         | Change::Remove { .. }
         | Change::Clear { .. }
+        | Change::Field { change: FieldChange::Delete { .. }, .. }
         | Change::Part { change: AnyChange::SortedSet(_), .. } => Lane::Members,
+        Change::Expiry { .. } | Change::Field { change: FieldChange::Expiry(_), .. } => Lane::Expiries,
         _ => return None,
     })
 }
@@ -126,6 +135,7 @@ type Found<'c> = (RaceKind, Option<&'c [u8]>);
 /// The writes of this site that the author of a frame had not seen.
 struct Unseen<'a> {
     keys: &'a Keyspace,
+    history: &'a History,
     claims: &'a mut Claims,
     now: u64,
     me: Incarnation,
@@ -151,12 +161,19 @@ impl<'a> Unseen<'a> {
             Change::WriteFields { fields, .. } => {
                 fields.iter().find_map(|(field, value)| self.field(name, key, field, value))
             }
+            Change::Field { field, change: FieldChange::Write { value, .. }, .. } => {
+                self.field(name, key, field, value)
+            }
+            Change::Field { field, change: FieldChange::Delete { .. }, .. } => self.field_removal(key, field),
+            Change::Expiry { .. } | Change::Field { .. } => self.expiry(change),
             Change::Patch { time, .. } => self.string(name, key, *time, None),
             Change::Bit { at, digit: Digit::One, .. } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
-            Change::Increment { at, .. } => self.increment(at),
+            Change::Increment { at, by, .. } => self.increment(at, by),
             Change::Clear { at, .. } => match at.field {
-                Some(field) => self.removal(key, field),
-                None => self.claimed(key, Claim::Deleted, RaceKind::Delete),
+                Some(field) => self.field_removal(key, field),
+                None => self
+                    .claimed(key, Claim::Updated(None), RaceKind::Revive)
+                    .or_else(|| self.claimed(key, Claim::Deleted, RaceKind::Delete)),
             },
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
@@ -237,16 +254,18 @@ impl<'a> Unseen<'a> {
         }
     }
 
-    fn increment<'c>(&mut self, at: &Target<'c>) -> Option<Found<'c>> {
-        self.concurrent_increment(at).or_else(|| self.increment_of_deleted(at))
+    fn increment<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
+        self.concurrent_increment(at).or_else(|| self.increment_of_deleted(at, by))
     }
 
     /// Checks for an increment whose reply has counted from a value that this site had deleted.
-    fn increment_of_deleted<'c>(&mut self, at: &Target<'c>) -> Option<Found<'c>> {
+    fn increment_of_deleted<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
+        // Only the increment stays. After a decrement, that is a negative quantity.
+        let kind = if *by < Number::ZERO { RaceKind::Revive } else { RaceKind::Delete };
         let (key, field) = (self.claims.hash(at.key), at.field.map(|field| &field[..]));
         let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
         let mut claims = removal.into_iter().chain([Claim::Deleted]);
-        claims.find_map(|claim| self.claimed(key, claim, RaceKind::Delete)).map(|(kind, _)| (kind, field))
+        claims.find_map(|claim| self.claimed(key, claim, kind)).map(|(kind, _)| (kind, field))
     }
 
     fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
@@ -275,6 +294,24 @@ impl<'a> Unseen<'a> {
         let counted = Claim::Counted(Direction::Added);
         self.claims.find(key, counted, self.seen).filter(|_| is_new())?;
         self.claimed(key, counted, RaceKind::Count)
+    }
+
+    fn expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
+        let (since, until) = change.expiry()?;
+        let expiry = Some(Expiry { dot: Dot::MIN, since, until }).filter(|expiry| !expiry.is_mark())?;
+        let late = LateExpiry { expiry, history: self.history, now: self.now, me: self.me, seen: self.seen };
+
+        let content = self.keys.content(change.key())?;
+        let is_race = match change.named_field() {
+            Some(field) => late.races_with_field(&*content.part::<Fields>()?.scalar(field)?),
+            None => late.races_with_key(content),
+        };
+        is_race.then_some((RaceKind::Expiry, change.named_field()))
+    }
+
+    fn field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {
+        let revived = self.claimed(key, self.claims.of_update(field), RaceKind::Revive);
+        revived.map(|(kind, _)| (kind, Some(field))).or_else(|| self.removal(key, field))
     }
 
     /// Checks the removal of a member or field.

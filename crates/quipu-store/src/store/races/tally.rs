@@ -27,6 +27,10 @@ pub enum RaceKind {
     Remove,
     /// Both sites replaced a string, and neither replied with the other's value.
     Swap,
+    /// One site deleted a value, and a conditional write or a decrement of the other one has brought it back.
+    Revive,
+    /// A TTL arrived too late. Expired content stays or returns, or a write just after the expiry time is lost.
+    Expiry,
     /// Both sites deleted a key, and replied that it was there. Or one deleted a number that the other incremented.
     Delete,
     /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
@@ -39,11 +43,13 @@ pub enum RaceKind {
 
 impl RaceKind {
     /// All kinds, beginning with those that are most likely to do harm.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Count,
         Self::Add,
         Self::Remove,
         Self::Swap,
+        Self::Revive,
+        Self::Expiry,
         Self::Delete,
         Self::Increment,
         Self::Push,
@@ -57,6 +63,8 @@ impl RaceKind {
             Self::Add => "add",
             Self::Remove => "remove",
             Self::Swap => "swap",
+            Self::Revive => "revive",
+            Self::Expiry => "expiry",
             Self::Delete => "delete",
             Self::Increment => "increment",
             Self::Push => "push",

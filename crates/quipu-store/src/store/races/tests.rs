@@ -1,8 +1,8 @@
 //! Tests of the pairs of concurrent commands that are races, and of those that are not.
 
-use super::RaceKind::{self, Add, Count, Delete, Increment, Overwrite, Push, Remove, Swap};
+use super::RaceKind::{self, Add, Count, Delete, Expiry, Increment, Overwrite, Push, Remove, Revive, Swap};
 use crate::Store;
-use crate::testing::{apply, frames_of, pair, pass, restored, say, say_all, store};
+use crate::testing::{apply, frames_of, pair, pass, restored, say, say_all, store, store_at};
 
 /// The commands that both sites know, the concurrent commands of each site, and the race that both find.
 const RACES: &[(&str, &str, &str, RaceKind)] = &[
@@ -92,12 +92,103 @@ fn both_sites_find_contradicting_replies() {
 
 #[test]
 fn the_deleting_site_finds_an_increment_of_the_old_value() {
-    for (before, one, other) in [
-        ("HSET k a 2", "DEL k", "HINCRBY k a -1"),
-        ("HSET k a 2", "HDEL k a", "HINCRBY k a -1"),
-        ("SET k 2", "DEL k", "DECR k"),
+    for (before, one, other, kind) in [
+        ("HSET k a 2", "DEL k", "HINCRBY k a -1", Revive),
+        ("HSET k a 2", "HDEL k a", "HINCRBY k a -1", Revive),
+        ("SET k 2", "DEL k", "DECR k", Revive),
+        ("SET k 2", "DEL k", "INCR k", Delete),
     ] {
-        assert_eq!(found(&race(before, one, other)[0]), [(Delete, "k", 1)], "{one} and {other}");
+        assert_eq!(found(&race(before, one, other)[0]), [(kind, "k", 1)], "{one} and {other}");
+    }
+}
+
+#[test]
+fn an_update_that_a_removal_cannot_take_is_a_race() {
+    for (before, one, other) in [
+        ("SET k 1", "DEL k", "SET k 2 XX; INCR k"),
+        ("HSET k a 1", "HDEL k a", "HSETEX k FXX FIELDS 1 a 2; HINCRBY k a 1"),
+    ] {
+        assert_eq!(found(&race(before, one, other)[1]), [(Revive, "k", 1)], "{one} and {other}");
+
+        // Format 6 removes no updates.
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(crate::testing::old_store);
+        say(&mut paris, before);
+        pass(&mut paris, &mut tokyo);
+        say(&mut paris, one);
+        say(&mut tokyo, other.split("; ").next().unwrap());
+        pass(&mut paris, &mut tokyo);
+        assert_eq!(found(&tokyo), [(Revive, "k", 1)], "{one} and {other}");
+    }
+}
+
+#[test]
+fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
+    const START: u64 = 1_000_000;
+
+    // Tokyo runs `before`, which both sites know, and `write` after some milliseconds.
+    for (before, ttl, after, write, is_race) in [
+        // The sum has increments from before and after the expiry.
+        ("INCRBY k 10", "PEXPIRE k 1000", 5000, "INCR k", true),
+        ("HINCRBY k a 10", "HPEXPIRE k 1000 FIELDS 1 a", 5000, "HINCRBY k a 1", true),
+        // The rounded time of the write lies before the expiry.
+        ("SADD k a", "PEXPIRE k 1050", 1100, "SADD k b", true),
+        ("HSET k a 1", "HPEXPIRE k 1050 FIELDS 1 a", 1100, "HSET k a 2", true),
+        // The expired content returns.
+        ("SADD k a; PEXPIRE k 1000", "PERSIST k", 5000, "SADD k b", true),
+        ("HSETEX k PX 1000 FIELDS 1 a 1", "HPERSIST k FIELDS 1 a", 5000, "HINCRBY k a 1", true),
+        ("SADD k a", "PEXPIRE k 1050", 5000, "SADD k b", false),
+        ("SET k 10", "PEXPIRE k 1050", 5000, "INCR k", false),
+        ("INCRBY k 10", "PEXPIRE k 9000", 5000, "INCR k", false),
+    ] {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+        say_all(&mut tokyo, before);
+        pass(&mut tokyo, &mut paris);
+        say(&mut paris, ttl);
+        tokyo.set_time(START + after);
+        say(&mut tokyo, write);
+
+        pass(&mut paris, &mut tokyo);
+
+        assert_eq!(found(&tokyo), [(Expiry, "k", 1)][..usize::from(is_race)], "{ttl} and {write}");
+    }
+}
+
+#[test]
+fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() {
+    const START: u64 = 1_000_000;
+
+    for (write, ttl, read) in
+        [("SADD k #", "EXPIRE k 10", "SCARD k"), ("HINCRBY k a #", "HEXPIRE k 10 FIELDS 1 a", "HGET k a")]
+    {
+        let [mut paris, mut tokyo, mut lima] =
+            ["paris", "tokyo", "lima"].map(|name| store_at(name, 1, START));
+        say(&mut lima, &write.replace('#', "1"));
+        let first = frames_of(&mut lima);
+        for site in [&mut paris, &mut tokyo] {
+            apply(site, &first);
+        }
+        say(&mut lima, ttl);
+        let late = frames_of(&mut lima);
+
+        // Only Paris forgets that it has written before the expiry time.
+        for (seconds, line) in [(5, &*write.replace('#', "2")), (20, "SET other 1"), (3600, "SET other 2")] {
+            for site in [&mut paris, &mut tokyo] {
+                site.set_time(START + 1000 * seconds);
+            }
+            say(&mut paris, line);
+            pass(&mut paris, &mut tokyo);
+        }
+        paris.expire(0, paris.now(), &paris.version(), 10);
+        for site in [&mut paris, &mut tokyo] {
+            apply(site, &late);
+        }
+        assert!(found(&paris).iter().any(|(kind, ..)| *kind == Expiry), "{ttl}");
+
+        for site in [&mut paris, &mut tokyo] {
+            site.expire(0, site.now(), &site.version(), 10);
+        }
+        exchange(&mut paris, &mut tokyo);
+        assert_eq!(say(&mut paris, read), say(&mut tokyo, read), "{ttl}");
     }
 }
 

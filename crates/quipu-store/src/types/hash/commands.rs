@@ -13,10 +13,12 @@ use crate::format::FIELD_BATCHES;
 use crate::keyspace::Content;
 use crate::number::Number;
 use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
+use crate::store::fields::{self, Lifetime};
 use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::stock::writes::renew_stock;
 use crate::types::string::Visible;
+use crate::types::string::expiry::shown;
 use crate::types::{Change, Few, Target, distinct_names};
 
 /// Maximum size of the fields and values of one change, in bytes. A frame can end between larger ones.
@@ -46,7 +48,7 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     let mut new = 0;
     for [field, value] in pairs {
         let is_new = store.field(key, field)?.is_none();
-        store.write_field(key, field, value);
+        fields::set(store, key, field, value, Lifetime::Until(NEVER));
         races::note_added(store, key, is_new.then_some(*field));
         new += usize::from(is_new);
     }
@@ -78,7 +80,7 @@ pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let free = store.field(args[0], args[1])?.is_none();
     if free {
         store.refresh(args[0]);
-        store.write_field(args[0], args[1], args[2]);
+        fields::set(store, args[0], args[1], args[2], Lifetime::Until(NEVER));
         races::note_added(store, args[0], [args[1]]);
     }
     reply(out, free)
@@ -90,7 +92,7 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     for field in &args[1..] {
         // Removing the last field can reveal another type under the key, and then reading a field fails.
         if store.field(args[0], field).unwrap_or_default().is_some() {
-            store.clear_field(args[0], field);
+            fields::remove(store, args[0], field);
             races::note_removed(store, args[0], [field]);
             removed += 1;
         }
@@ -185,7 +187,7 @@ pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         Some((fields, None)) => (0, scan.all(fields.pairs(&store.history), |(field, _)| field)),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found.into_iter().map(|(field, scalar)| (field, scalar.visible(&store.history)));
+            let found = found.into_iter().map(|(field, scalar)| (field, shown(scalar, &store.history)));
             (next, found.map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default())).collect())
         }
     };
@@ -204,10 +206,11 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 }
 
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
-    store.refresh_field(key, field);
+    fields::refresh(store, key, field);
     let at = Target::field(key, field);
     let total = total_after(store, at, &by);
     store.change(&Change::Increment { at, total, by });
+    fields::retain(store, key, field);
 }
 
 impl Portable for Fields {
@@ -216,7 +219,7 @@ impl Portable for Fields {
             let Some(value) = self.visible(field, &store.history).to_bytes() else { continue };
             store.write_field(key, field, &value);
             if let Some(until) = self.expiry(field).filter(|until| *until != NEVER) {
-                store.expire_field_at(key, field, real_expiry(until));
+                fields::expire_at(store, key, field, real_expiry(until));
             }
         }
     }
@@ -232,7 +235,7 @@ impl Portable for Fields {
         while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
             store.write_field(key, field, value);
             if let Some(until) = expiries.next().filter(|until| **until > 0) {
-                store.expire_field_at(key, field, expiry::LATEST.min(*until));
+                fields::expire_at(store, key, field, expiry::LATEST.min(*until));
             }
         }
         renew_stock(store, key);

@@ -1,7 +1,7 @@
 //! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different
 //! fields do not conflict.
 //!
-//! - `schedule.rs`: the fields in the order of their expiries. A hash with expiries is always a table.
+//! - `schedule.rs`: the fields in the order of their expiries. A block becomes a table while it has expired fields.
 //! - `commands.rs`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
 
 pub(crate) mod commands;
@@ -16,11 +16,11 @@ use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::expiry::expiry_of;
+use super::string::expiry::{Timing, mark_of, open_increments, shown, timing, update_notes};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
-use crate::collections::{Cells, Either, OVERHEAD, Table};
+use crate::collections::{Block, Cells, Container, Either, OVERHEAD, Table};
 use crate::types::string::Visible;
 use schedule::Schedule;
 pub(crate) use schedule::{FieldTimes, Place};
@@ -91,13 +91,10 @@ impl Fields {
             }
             Self::Large(large) => {
                 let is_hidden = |scalar| {
-                    large
-                        .schedule
-                        .as_ref()
-                        .is_some_and(|schedule| has_passed(expiry_of(scalar), schedule.now()))
+                    large.schedule.as_ref().is_some_and(|schedule| has_passed(timing(scalar), schedule.now()))
                 };
                 let scalar = large.table.get(field).filter(|scalar| !is_hidden(scalar));
-                scalar.map_or(Visible::Nothing, |scalar| scalar.visible(history))
+                scalar.map_or(Visible::Nothing, |scalar| shown(scalar, history))
             }
         }
     }
@@ -129,7 +126,7 @@ impl Fields {
     pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, field, incarnation),
-            Self::Large(large) => large.table.get(field)?.increments_of(incarnation).cloned(),
+            Self::Large(large) => open_increments(large.table.get(field)?, incarnation).cloned(),
         }
     }
 
@@ -146,7 +143,7 @@ impl Fields {
             }
             Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
                 let (name, scalar) = large.table.at(cell)?;
-                Some((name, scalar.visible(history).to_bytes()?))
+                Some((name, shown(scalar, history).to_bytes()?))
             })),
         }
     }
@@ -160,7 +157,7 @@ impl Fields {
                 .map(|entry| (entry.name, packed::visible(entry.form, entry.value)))?,
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
-                (name, scalar.visible(history))
+                (name, shown(scalar, history))
             }
         };
         Some((name, visible.to_bytes()?))
@@ -177,15 +174,28 @@ impl Fields {
     /// Returns true if some field stores an expiry.
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
-        self.schedule().is_some()
+        match self {
+            Self::Small(block) => block.may_have_flagged() && expiries_in(block).next().is_some(),
+            Self::Large(large) => large.schedule.is_some(),
+        }
     }
 
-    /// Returns the [expiry](expiry_of) of a field that stores one, even if it has passed.
+    /// Returns the [expiry](Timing::until) of a field with notes, even if it has passed.
     pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
-        self.schedule().and_then(|_| expiry_of(self.table()?.get(field)?))
+        match self {
+            Self::Small(block) if block.may_have_flagged() => {
+                block.find(field).ok().and_then(|entry| packed::expiry(entry.form, entry.value))
+            }
+            _ => self.schedule().and_then(|_| Some(timing(self.table()?.get(field)?)?.until)),
+        }
     }
 
-    /// Returns the fields in the order of their expiries, from a place on.
+    /// Returns true if a field has notes and no value.
+    pub(crate) fn is_emptied(&self, field: &[u8]) -> bool {
+        self.expiry(field) == Some(0) && self.scalar(field).is_some_and(|scalar| !scalar.is_alive())
+    }
+
+    /// Returns the fields of a table in the order of their expiries, from a place on.
     pub(crate) fn by_expiry(&self, from: Place) -> impl Iterator<Item = (Place, &[u8], &Scalar)> {
         let places = self.schedule().into_iter().flat_map(move |schedule| schedule.from(from));
         places.filter_map(|place| self.table()?.at(place.1).map(|(name, scalar)| (place, name, scalar)))
@@ -193,12 +203,25 @@ impl Fields {
 
     #[inline]
     pub(crate) fn times(&self) -> FieldTimes {
-        self.schedule().map(Schedule::times).unwrap_or_default()
+        match self {
+            Self::Small(block) if block.may_have_flagged() => {
+                let first = expiries_in(block).min();
+                let next = first.filter(|until| *until != NEVER);
+                FieldTimes { has_notes: first.is_some(), next, ..FieldTimes::default() }
+            }
+            _ => self.schedule().map(Schedule::times).unwrap_or_default(),
+        }
     }
 
     /// Hides the fields that have expired by a time, and returns how many were visible.
     #[inline]
-    pub(crate) fn set_time(&mut self, now: u64) -> usize {
+    pub(crate) fn set_time(&mut self, now: u64, seed: u64) -> usize {
+        if let Self::Small(block) = self
+            && block.may_have_flagged()
+            && expiries_in(block).any(|until| until <= now)
+        {
+            self.expand(seed);
+        }
         let Self::Large(large) = self else { return 0 };
         large.schedule.as_mut().map_or(0, |schedule| schedule.set_time(now, &mut large.alive))
     }
@@ -209,8 +232,28 @@ impl Fields {
     }
 }
 
-fn has_passed(expiry: Option<u64>, now: u64) -> bool {
-    expiry.is_some_and(|until| until <= now)
+/// Applies a change to a field that can have expiries. `mark` is the author's latest one on the key.
+pub(crate) fn apply_to_field(
+    field: &mut Scalar,
+    change: &Change<'_>,
+    author: &Author<'_>,
+    history: &History,
+    mark: u64,
+) {
+    match change {
+        Change::Field { change, .. } => return change.apply_to(field, author, history),
+        Change::UntimedExpiry { expiry, .. } => expiry.add_to(field, author),
+        _ => field.apply(change, author, history, mark.max(mark_of(field, author.dot.incarnation()))),
+    }
+    update_notes(field, history);
+}
+
+fn expiries_in(block: &Block<Scalar>) -> impl Iterator<Item = u64> {
+    block.parts().filter_map(|(_, form, value)| packed::expiry(form, value))
+}
+
+fn has_passed(timing: Option<Timing>, now: u64) -> bool {
+    timing.is_some_and(|timing| timing.until <= now)
 }
 
 impl ScalarTable for FieldTable {
@@ -252,11 +295,11 @@ impl ScalarTable for FieldTable {
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
         let Some(scalar) = self.table.at_mut(cell) else { return };
         let now = self.schedule.as_deref().map_or(0, Schedule::now);
-        let old_expiry = self.schedule.as_ref().and_then(|_| expiry_of(scalar));
+        let old_expiry = self.schedule.as_ref().and_then(|_| timing(scalar));
         let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
         let was_incremented = scalar.has_increments();
         change(scalar);
-        let expiry = expiry_of(scalar);
+        let expiry = timing(scalar);
         if expiry != old_expiry {
             self.schedule.get_or_insert_default().replace(cell, old_expiry, expiry);
             self.schedule.take_if(|schedule| schedule.is_empty());

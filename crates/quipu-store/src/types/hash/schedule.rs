@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::causal::{HELD, NEVER};
 use crate::collections::Cells;
+use crate::types::string::expiry::Timing;
 
-/// The expiry of a field, and its cell.
+/// The expiry of a field, and its cell. A field with something to clean up also has a place at the time 0.
 pub(crate) type Place = (u64, u32);
 
 /// The fields of a hash that store an expiry.
@@ -22,21 +23,31 @@ pub(super) struct Schedule {
 /// The facts about the expiries of a hash's fields by which the keyspace finds the hash.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct FieldTimes {
+    /// True if some field has notes on expiries.
+    pub(crate) has_notes: bool,
     /// The time at which the next field expires.
     pub(crate) next: Option<u64>,
-    /// True if some field has expired, and is not removed yet.
+    /// True if some field has expired content that is not removed yet.
     pub(crate) has_hidden: bool,
     /// True if some expiry is held for a followed Redis.
     pub(crate) has_held: bool,
 }
 
+impl FieldTimes {
+    /// Returns true if a block cannot hold the fields.
+    pub(crate) const fn needs_table(self) -> bool {
+        self.has_hidden || self.has_held
+    }
+}
+
 impl Schedule {
     /// Notes that the expiry of the field at a cell has changed.
-    pub(super) fn replace(&mut self, cell: u32, old: Option<u64>, new: Option<u64>) {
-        if let Some(old) = old {
-            self.places.remove(&(old, cell));
+    pub(super) fn replace(&mut self, cell: u32, old: Option<Timing>, new: Option<Timing>) {
+        let places = |timing: Timing| [Some((timing.until, cell)), (timing.cleanup > 0).then_some((0, cell))];
+        for place in old.into_iter().flat_map(places).flatten() {
+            self.places.remove(&place);
         }
-        self.places.extend(new.map(|new| (new, cell)));
+        self.places.extend(new.into_iter().flat_map(places).flatten());
     }
 
     /// Takes the fields that have expired by `now` out of `visible`, and returns their number. If the clock was
@@ -69,6 +80,7 @@ impl Schedule {
         let first =
             |time| self.from((time, 0)).next().map(|(until, _)| until).filter(|until| *until != NEVER);
         FieldTimes {
+            has_notes: true,
             next: first(self.now.saturating_add(1)),
             has_hidden: first(0).is_some_and(|until| until <= self.now),
             has_held: first(HELD).is_some(),

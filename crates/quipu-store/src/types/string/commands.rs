@@ -16,9 +16,10 @@ use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
     index_range, integer, is, reply, unsigned,
 };
+use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::{HllShares, Visible};
+use crate::types::{HllShares, Target, Visible};
 use conditions::Comparison;
 
 /// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
@@ -161,6 +162,8 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
         if options.if_missing || options.comparison.is_some() || options.if_there && store.is_claim(key) {
             claim(store, key, value, keeps_expiry);
+        } else if options.if_there {
+            update(store, Target::key(key), |store| write_string(store, key, value, keeps_expiry));
         } else {
             write_string(store, key, value, keeps_expiry);
         }
@@ -170,7 +173,7 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             races::note_swapped(store, key);
         }
         if let Some(expiry) = expiry {
-            store.expire_at(key, expiry);
+            store.expire_written(key, expiry);
         }
     }
     if options.answers_old { reply(out, old) } else { reply(out, allowed.then_some(OK)) }
@@ -190,7 +193,7 @@ pub(crate) fn setex(
 ) -> Result {
     let expiry = positive(args[1], unit, store.now(), command)?;
     set_string(store, args[0], args[2]);
-    store.expire_at(args[0], expiry);
+    store.expire_written(args[0], expiry);
     reply(out, OK)
 }
 

@@ -1,78 +1,296 @@
-//! The expiry of a hash field.
+//! The expiries of a hash field. They follow the [rules of keys](crate::types::expiries).
 //!
-//! An expiry is stored among the writes of its [`Scalar`]. It is therefore removed, copied and merged like a
-//! written value, and a field without one needs no memory for it. Three rules decide which expiry counts:
+//! A field has no room for expiries, so they are *notes* among the writes of its [`Scalar`]. They are removed,
+//! copied and merged like written values, and a field without a TTL needs no memory for them. A key differs in
+//! two ways, for which a field has further notes:
 //!
-//! - An expiry belongs to the written values that its author had seen. If a concurrent `HSET` wins, the field
-//!   has the expiry of that value, or none.
-//! - Of concurrent expiries the latest counts. `HPERSIST` sets one that never comes.
-//! - An increment *retains* the expiry that its author saw, so that it survives a concurrent `HDEL` together with
-//!   the increment. A retained expiry counts only if no client has set one.
+//! - `SET` stores an expiry that never comes. A written field only implies it, until a note detaches it.
+//! - A key sets expired values aside when it changes. A field filters them when it is read, and so has the
+//!   time of each sum.
+//!
+//! `expiry/change.rs` has the changes, and `expiry/untimed.rs` the rules of format 6.
 
-use serde::{Deserialize, Serialize};
+mod change;
+mod untimed;
 
 use super::value::{ScalarWrite, Value, ValueState};
-use super::{Scalar, is_seen};
-use crate::causal::{Author, Dot, NEVER};
+use super::{Increments, Scalar, Visible};
+use crate::causal::{Dot, History, Incarnation, NEVER, Sides, interval};
+use crate::types::expiries::{Expiries, Expiry};
+use crate::varint::{take, write};
+pub(crate) use change::FieldChange;
+pub(crate) use untimed::UntimedExpiry;
 
-/// One expiry of a field, as frames and snapshots encode it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FieldExpiry {
-    /// The time from which the field is hidden, in milliseconds since 1970.
-    until: u64,
-    is_retained: bool,
-    /// The [tags](tag) of the written values that the author had seen.
-    writes: Vec<(u64, u64)>,
+/// The kind of a note. It is stored in place of the time of a write.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NoteKind {
+    /// An [`UntimedExpiry`].
+    Untimed,
+    /// The start and the end of an [`Expiry`].
+    Expiry,
+    /// The write with the same dot implies no expiry.
+    Detached,
+    /// The time of the sum whose last increment has the same dot.
+    Time,
 }
 
-impl FieldExpiry {
-    /// Returns an expiry for the current content of a field.
-    pub(crate) fn new(field: Option<&Scalar>, until: u64, is_retained: bool) -> Self {
-        Self { until, is_retained, writes: field.into_iter().flat_map(Scalar::present).map(tag).collect() }
+/// The times by which a hash finds a field with notes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Timing {
+    /// The time from which the whole field is hidden. It is 0 without a value, and can be [`NEVER`].
+    pub(crate) until: u64,
+    /// The time from which marks, or hidden values beside newer ones, may no longer be needed, or 0.
+    pub(crate) cleanup: u64,
+}
+
+/// A field with its decoded expiries.
+pub(crate) struct TimedField<'a> {
+    scalar: &'a Scalar,
+    pub(crate) expiries: Expiries,
+    /// The last expiry that counts and after which a value was written, or 0. It hides all older values.
+    pub(crate) hidden_until: u64,
+}
+
+impl<'a> TimedField<'a> {
+    pub(crate) fn of(scalar: &'a Scalar) -> Self {
+        let mut field = Self { scalar, expiries: decode_expiries(scalar), hidden_until: 0 };
+        let latest = field.values().map(|dot| field.written_at(dot)).max().unwrap_or(0);
+        field.hidden_until = field.expiries.last(latest);
+        field
     }
 
-    /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
-    pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
-        let is_replaced = |old: Self| old.is_retained || !self.is_retained;
-        field.take_all(|write| is_seen(author, write.dot) && decode(write).is_some_and(is_replaced));
-        let bytes = postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
-        let value = Value::in_state(ValueState::Expiry, bytes);
-        field.insert(ScalarWrite { dot: author.dot, at: 0, value });
-        field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
-        field.tidy();
+    /// Returns true if there is a value, even if it has expired.
+    pub(crate) fn has_value(&self) -> bool {
+        self.scalar.is_alive()
+    }
+
+    /// Returns true if there is a written value, even if it has expired.
+    pub(crate) fn has_write(&self) -> bool {
+        self.scalar.present().next().is_some()
+    }
+
+    /// Returns the time from which the whole field is hidden, or [`NEVER`].
+    pub(crate) fn expiry(&self) -> u64 {
+        self.expiries.next(self.hidden_until)
+    }
+
+    /// Returns the last expiry that has passed, or 0.
+    pub(crate) fn passed(&self, now: u64) -> u64 {
+        self.expiries.last(now).max(self.hidden_until)
+    }
+
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
+    pub(crate) fn kept(&self, passed: u64) -> Vec<u64> {
+        self.expiries.kept(passed, |times| self.values().any(|dot| times.contains(&self.written_at(dot))))
+    }
+
+    /// Returns the dot of each written value, and the last one of each sum.
+    pub(crate) fn values(&self) -> impl Iterator<Item = Dot> + use<'a> {
+        self.scalar.present().map(|write| write.dot).chain(sums(self.scalar))
+    }
+
+    /// Returns the [values](Self::values) that a key would not have set aside.
+    pub(crate) fn newer_values(&self) -> impl Iterator<Item = Dot> {
+        self.values().filter(|dot| self.written_at(*dot) >= self.hidden_until)
+    }
+
+    /// Returns the time of a value, as a key would have it.
+    pub(crate) fn written_at(&self, dot: Dot) -> u64 {
+        let times = self.scalar.writes().filter(|write| write.dot == dot).map(|write| match note_of(write) {
+            None => interval(write.at),
+            Some(NoteKind::Time) => take(&mut write.value.bytes()),
+            Some(_) => 0,
+        });
+        times.max().unwrap_or(0).max(self.expiries.marked(dot))
     }
 }
 
-/// Returns the time from which a field is hidden: [`NEVER`] if none of its expiries counts, and 0 if it has no
-/// value. Returns `None` if it stores no expiry.
+/// Returns the times of a field, or `None` if it has no notes.
 #[inline]
-pub(crate) fn expiry_of(field: &Scalar) -> Option<u64> {
-    expiry_dots(field).next().map(|_| if field.is_alive() { counting(field) } else { 0 })
+pub(crate) fn timing(field: &Scalar) -> Option<Timing> {
+    note_dots(field).next().map(|_| timing_of_notes(field))
+}
+
+fn timing_of_notes(field: &Scalar) -> Timing {
+    let (until, cleanup) = if !field.is_alive() {
+        (0, 0)
+    } else if is_timed(field) {
+        let field = TimedField::of(field);
+        let cleanup = if field.hidden_until > 0 { field.hidden_until } else { field.expiries.first_mark() };
+        (field.expiry(), cleanup)
+    } else {
+        (untimed::counting(field), 0)
+    };
+    Timing { until, cleanup }
+}
+
+/// Returns the value of a field that has not expired as a whole.
+#[inline]
+pub(crate) fn shown<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
+    if field.more.is_some() && is_timed(field) { newer_part(field, history) } else { field.visible(history) }
+}
+
+fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
+    let timed = TimedField::of(field);
+    if timed.hidden_until == 0 {
+        return field.visible(history);
+    }
+
+    let mut newer = field.clone();
+    newer.split_off(&|dot| timed.written_at(dot) < timed.hidden_until);
+    match newer.visible(history) {
+        Visible::Sum(sum) => Visible::Sum(sum),
+        string => string.to_bytes().map_or(Visible::Nothing, |bytes| Visible::Text(bytes.into_owned())),
+    }
+}
+
+/// Returns true if a field has an expiry of format 7, and so follows the rules of keys.
+#[inline]
+pub(crate) fn is_timed(field: &Scalar) -> bool {
+    field.writes().any(|write| note_of(write) == Some(NoteKind::Expiry))
+}
+
+/// Returns true if a field follows the rules of format 6.
+pub(crate) fn is_untimed(field: &Scalar) -> bool {
+    !is_timed(field) && field.writes().any(|write| note_of(write) == Some(NoteKind::Untimed))
+}
+
+/// Returns the changes that have made the notes of a field.
+#[inline]
+fn note_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
+    field.writes().filter(|write| note_of(write).is_some()).map(|write| write.dot)
 }
 
 /// Returns the changes that have set or retained the expiries of a field.
-#[inline]
 pub(crate) fn expiry_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
-    field.writes().filter(|write| write.value.state() == Some(ValueState::Expiry)).map(|write| write.dot)
+    let is_expiry =
+        |write: &&ScalarWrite| matches!(note_of(write), Some(NoteKind::Untimed | NoteKind::Expiry));
+    field.writes().filter(is_expiry).map(|write| write.dot)
 }
 
-fn counting(field: &Scalar) -> u64 {
-    let of = |write: Option<&ScalarWrite>| {
-        let belongs = |expiry: &FieldExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
-        let expiries = field.writes().filter_map(decode).filter(belongs);
-        expiries.map(|expiry| (!expiry.is_retained, expiry.until)).max().map_or(NEVER, |(_, until)| until)
-    };
-    // Of values from the same millisecond, readers see any. It stays as long as the longest of them.
-    let latest = field.present().map(|write| (write.at, of(Some(write)))).max();
-    latest.map_or_else(|| of(None), |(_, until)| until)
+/// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
+#[inline]
+pub(crate) fn mark_of(field: &Scalar, incarnation: Incarnation) -> u64 {
+    let marks = field.writes().filter_map(decode_expiry).filter(Expiry::is_mark).map(|mark| mark.dot);
+    marks.filter(|dot| dot.incarnation() == incarnation).map(Dot::number).max().unwrap_or(0)
 }
 
-/// Returns the time and the number of a write. Unlike its dot, they are the same at all sites.
-const fn tag(write: &ScalarWrite) -> (u64, u64) {
-    (write.at, write.dot.number())
+/// Returns the sum to which an incarnation's next increment adds.
+pub(crate) fn open_increments(field: &Scalar, incarnation: Incarnation) -> Option<&Increments> {
+    field.increments_of(incarnation).filter(|sum| sum.last.number() > mark_of(field, incarnation))
 }
 
-fn decode(write: &ScalarWrite) -> Option<FieldExpiry> {
-    let bytes = (write.value.state() == Some(ValueState::Expiry)).then(|| write.value.bytes())?;
-    postcard::from_bytes(bytes).ok()
+/// Notes the time of each sum that needs one, and drops the notes on values that are gone. Call it after each
+/// change that can add an expiry or an increment.
+#[inline]
+pub(crate) fn update_notes(field: &mut Scalar, history: &History) {
+    if note_dots(field).next().is_none() {
+        return;
+    }
+
+    let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
+    let mut untimed: Vec<Dot> = if is_timed(field) { sums(field).collect() } else { Vec::new() };
+    field.take_all(|write| match note_of(write) {
+        Some(NoteKind::Detached) => !written.contains(&write.dot),
+        Some(NoteKind::Time) => !untimed.contains(&write.dot),
+        _ => false,
+    });
+
+    untimed.retain(|dot| !has_note(field, NoteKind::Time, *dot));
+    for dot in untimed {
+        field.insert(encode(NoteKind::Time, dot, &[history.time(dot)]));
+    }
+    field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
+    field.tidy();
+}
+
+/// Returns the notes that follow from the changes of both stores, beside the `written` values that do.
+/// [`update_notes`] must follow.
+pub(super) fn merged_notes(
+    [ours, theirs]: [&Scalar; 2],
+    written: &[ScalarWrite],
+    sides: &Sides,
+) -> Vec<ScalarWrite> {
+    if note_dots(ours).chain(note_dots(theirs)).next().is_none() {
+        return Vec::new();
+    }
+
+    let [(our_expiries, our_rest), (their_expiries, their_rest)] = [ours, theirs].map(|field| {
+        // One store can have a note for an expiry that the other one's value still implies.
+        let implying = field.present().filter(|write| implies_expiry(field, write));
+        let implied = implying.map(|write| encode(NoteKind::Expiry, write.dot, &[write.at, NEVER]));
+        let notes = field.writes().filter(|write| note_of(write).is_some()).cloned();
+        notes.chain(implied).partition::<Vec<_>, _>(|note| note_of(note) <= Some(NoteKind::Expiry))
+    });
+    let mut notes = sides.merge(&our_expiries, &their_expiries, |note| note.dot);
+    notes.retain(|note| written.iter().all(|write| write.dot != note.dot));
+
+    // The other notes have the dot of their value, and a store that knows it can still lack them.
+    notes.extend(our_rest.into_iter().chain(their_rest));
+    notes.sort_by_key(|note| (note.dot, note.at));
+    notes.dedup_by_key(|note| (note.dot, note.at));
+    notes
+}
+
+/// Returns the last increment of each sum.
+fn sums(field: &Scalar) -> impl Iterator<Item = Dot> {
+    field.increments().iter().map(|sum| sum.last).chain(field.folded().iter().map(|sum| sum.last))
+}
+
+/// Returns all expiries of a field, with the implied ones.
+fn decode_expiries(field: &Scalar) -> Expiries {
+    let mut expiries = Expiries::default();
+    for write in field.writes() {
+        let expiry = match note_of(write) {
+            None => implies_expiry(field, write).then_some(Expiry {
+                dot: write.dot,
+                since: write.at,
+                until: NEVER,
+            }),
+            Some(NoteKind::Untimed) => untimed::decode(write).map(|expiry| expiry.converted(write.dot)),
+            Some(_) => decode_expiry(write),
+        };
+        if let Some(expiry) = expiry {
+            expiries.add(expiry);
+        }
+    }
+    expiries
+}
+
+fn implies_expiry(field: &Scalar, write: &ScalarWrite) -> bool {
+    !has_note(field, NoteKind::Detached, write.dot)
+        && !field.writes().filter_map(untimed::decode).any(|expiry| expiry.is_set_for(write))
+}
+
+fn decode_expiry(write: &ScalarWrite) -> Option<Expiry> {
+    let mut bytes = (note_of(write) == Some(NoteKind::Expiry)).then(|| write.value.bytes())?;
+    Some(Expiry { dot: write.dot, since: take(&mut bytes), until: take(&mut bytes) })
+}
+
+fn has_note(field: &Scalar, note: NoteKind, dot: Dot) -> bool {
+    field.writes().any(|write| write.dot == dot && note_of(write) == Some(note))
+}
+
+/// Returns the kind of a note, or `None` for a written value.
+#[inline]
+pub(super) fn note_of(write: &ScalarWrite) -> Option<NoteKind> {
+    (write.value.state() == Some(ValueState::Expiry)).then_some(match write.at {
+        0 => NoteKind::Untimed,
+        1 => NoteKind::Expiry,
+        2 => NoteKind::Detached,
+        _ => NoteKind::Time,
+    })
+}
+
+/// Creates a note. Snapshots need at least one number to tell it from a missing value.
+fn encode(note: NoteKind, dot: Dot, numbers: &[u64]) -> ScalarWrite {
+    let mut bytes = Vec::new();
+    for number in numbers {
+        write(&mut bytes, *number);
+    }
+    new_note(note, dot, bytes)
+}
+
+fn new_note(note: NoteKind, dot: Dot, bytes: Vec<u8>) -> ScalarWrite {
+    ScalarWrite { dot, at: note as u64, value: Value::in_state(ValueState::Expiry, bytes) }
 }

@@ -1,5 +1,6 @@
 //! Dividing and combining strings and counters: at an expiry, and when two snapshots are merged.
 
+use super::expiry::{merged_notes, note_of};
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::causal::{Dot, Known, Sides};
 use crate::types::{is_behind, overlap};
@@ -7,7 +8,8 @@ use crate::types::{is_behind, overlap};
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
     pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let [ours, theirs] = [self, other].map(|scalar| scalar.writes().collect::<Vec<_>>());
+        let [ours, theirs] = [self, other]
+            .map(|scalar| scalar.writes().filter(|write| note_of(write).is_none()).collect::<Vec<_>>());
         let writes = sides.merge(&ours, &theirs, |write| write.dot).into_iter().map(|write| {
             // The other store may have the value, or know that a later write replaces it.
             let same = theirs.iter().find(|same| same.dot == write.dot);
@@ -15,6 +17,7 @@ impl Scalar {
             same.map_or(write, |same| same).clone()
         });
         let mut all = More { writes: writes.collect(), ..More::default() };
+        all.writes.extend(merged_notes([self, other], &all.writes, sides));
         for increments in self.increments().iter().filter(|sum| !is_behind(sum.last, sides)) {
             all.increments.extend(increments.merged(other, &sides.theirs));
         }
@@ -64,8 +67,8 @@ impl Scalar {
                 all.bits.get_or_insert_default().join(*bits);
             }
         }
-        all.writes.sort_by_key(|write| write.dot);
-        all.writes.dedup_by_key(|write| write.dot);
+        all.writes.sort_by_key(|write| (write.dot, note_of(write)));
+        all.writes.dedup_by_key(|write| (write.dot, note_of(write)));
         all.folded.sort_by_key(|folded| folded.last);
         all.folded.dedup_by_key(|folded| folded.last);
         sort(&mut all.increments);

@@ -29,7 +29,7 @@
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
-//! - `expiry.rs`: the expiry of a field.
+//! - `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
@@ -48,6 +48,7 @@ use smallvec::SmallVec;
 
 use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::partial_sum::{PackedSum, PartialSum};
+use super::expiries::RANKED;
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, mark};
@@ -429,8 +430,9 @@ impl Scalar {
     #[cfg(test)]
     pub(crate) fn dump(&self, history: &History) -> String {
         let name = |dot| history.wire_id(dot);
-        let writes =
-            self.writes().map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)));
+        // Sites forget times at different moments.
+        let writes = self.writes().filter(|write| expiry::note_of(write) != Some(expiry::NoteKind::Time));
+        let writes = writes.map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)));
         let increments = self.increments().iter().filter(|entry| entry.last.number() != Dot::PENDING);
         let increments =
             super::sorted(increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)));
@@ -458,7 +460,7 @@ impl Scalar {
             Change::Fold { last, total, seen, .. } if let Some(last) = history.known_dot(*last) => {
                 self.fold(author, last, total.clone(), &own(seen), history);
             }
-            Change::Write { time, value, seen, .. } => self.write(author, *time, value, &own(seen)),
+            Change::Write { time, value, seen, .. } => self.write(author, *time & !RANKED, value, &own(seen)),
             Change::Clear { seen, .. } => self.clear(author, &own(seen)),
             _ => {}
         }

@@ -6,6 +6,7 @@
 //! | 1 | any value | number, incarnation, time, value |
 //! | 2 | sums of a counter | how many, sums |
 //! | 3 | the same on a written value | how many, sums, and a value in form 1 |
+//! | 2 | a field with [notes](super::expiry) | 0, expiry, length of the notes, notes, and the rest after its form |
 //!
 //! Concurrent values, which are rare and brief, have no encoding. Usual changes need no decoding.
 
@@ -13,9 +14,10 @@ use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
-use super::value::{ScalarWrite, Value};
+use super::expiry::{note_of, timing};
+use super::value::{ScalarWrite, Value, ValueState};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
-use crate::causal::{Author, Dot, Incarnation};
+use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
 use crate::collections::{BYTES, Block, BlockEntry, ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
@@ -26,21 +28,30 @@ const FOLDED: u64 = 1;
 const REMOVED: u64 = 2;
 const WHOLE: u64 = 4;
 
+/// The form of a field with notes, and that of its rest if it has no value.
+const NOTED: u8 = 2;
+const NO_VALUE: u8 = 4;
+
 impl Packed for Scalar {
     fn origin(&self) -> Origin {
         let increments = self.increments().iter().map(|sum| sum.last);
         let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
-        let dot = self.write.iter().map(|write| write.dot).chain(sums).next();
-        Origin { dot: dot.unwrap_or(Dot::MIN), time: self.write.as_ref().map_or(0, |write| write.at) }
+        let write = self.present().next();
+        let dot = write.iter().map(|write| write.dot).chain(sums).next();
+        Origin { dot: dot.unwrap_or(Dot::MIN), time: write.map_or(0, |write| write.at) }
     }
 
     fn is_vacant(&self) -> bool {
         self.is_empty()
     }
 
+    fn is_flagged(&self) -> bool {
+        self.writes().any(|write| note_of(write).is_some())
+    }
+
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
         if self.writes().any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES) {
-            return None;
+            return pack_noted(self, origin, bytes);
         }
         let written = self.write.as_ref().map(|write| (write.dot, write.at, write.value.bytes()));
         match (&self.more, written) {
@@ -58,6 +69,9 @@ impl Packed for Scalar {
     }
 
     fn unpack(form: u8, mut bytes: &[u8], origin: &Origin) -> Self {
+        if let Some(noted) = Noted::of(form, bytes) {
+            return noted.unpack(origin);
+        }
         let more = (form > 1).then(|| {
             let mut more = Box::<More>::default();
             for _ in 0..take(&mut bytes) {
@@ -74,6 +88,86 @@ impl Packed for Scalar {
         });
         Self { write, more }
     }
+}
+
+/// The parts of an encoded field with notes.
+struct Noted<'a> {
+    /// The time from which the field is hidden, or 0 if only a table can show it correctly.
+    until: u64,
+    notes: &'a [u8],
+    form: u8,
+    value: &'a [u8],
+}
+
+impl<'a> Noted<'a> {
+    #[inline]
+    fn of(form: u8, bytes: &'a [u8]) -> Option<Self> {
+        let mut bytes = bytes.strip_prefix(&[0]).filter(|_| form == NOTED)?;
+        let until = take(&mut bytes);
+        let length = usize::try_from(take(&mut bytes)).ok()?;
+        let (notes, rest) = bytes.split_at_checked(length)?;
+        let (form, value) = rest.split_first()?;
+        Some(Self { until, notes, form: *form, value })
+    }
+
+    fn unpack(mut self, origin: &Origin) -> Scalar {
+        let has_value = self.form != NO_VALUE;
+        let mut field =
+            if has_value { Scalar::unpack(self.form, self.value, origin) } else { Scalar::default() };
+        while !self.notes.is_empty() {
+            let (dot, at) = (origin.take(&mut self.notes), take(&mut self.notes));
+            let length = usize::try_from(take(&mut self.notes)).unwrap_or(usize::MAX);
+            let bytes = self.notes.split_off(..length).unwrap_or_default();
+            field.insert(ScalarWrite { dot, at, value: Value::in_state(ValueState::Expiry, bytes.to_vec()) });
+        }
+        field
+    }
+}
+
+/// Appends a field with notes, and returns its form. Returns `None` if it has none, or the rest has no encoding.
+fn pack_noted(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
+    let timing = timing(field).filter(|_| field.size() <= BYTES)?;
+    let mut rest = field.clone();
+    let mut notes = Vec::new();
+    for note in rest.take_all(|write| note_of(write).is_some()) {
+        origin.pack(note.dot, &mut notes);
+        write(&mut notes, note.at);
+        write(&mut notes, note.value.bytes().len() as u64);
+        notes.extend_from_slice(note.value.bytes());
+    }
+    rest.tidy();
+
+    let needs_table = timing.cleanup > 0 || (HELD..NEVER).contains(&timing.until);
+    bytes.push(0);
+    write(bytes, if needs_table { 0 } else { timing.until });
+    write(bytes, notes.len() as u64);
+    bytes.extend_from_slice(&notes);
+
+    let at = bytes.len();
+    bytes.push(NO_VALUE);
+    if !rest.is_empty() {
+        bytes[at] = rest.pack(origin, bytes)?;
+    }
+    Some(NOTED)
+}
+
+/// Returns the time from which a field with notes is hidden, or 0 if only a table can show it correctly.
+#[inline]
+pub(crate) fn expiry(form: u8, value: &[u8]) -> Option<u64> {
+    Noted::of(form, value).map(|noted| noted.until)
+}
+
+/// Returns the form and the encoding of a field without its notes.
+#[inline]
+fn without_notes(form: u8, value: &[u8]) -> (u8, &[u8]) {
+    Noted::of(form, value).map_or((form, value), |noted| (noted.form, noted.value))
+}
+
+/// Returns the number of a field's sums, and the bytes that begin with them.
+fn sums_of<'a>(block: &'a Block<Scalar>, field: &[u8]) -> Option<(u64, &'a [u8])> {
+    let entry = block.find(field).ok()?;
+    let (form, mut bytes) = without_notes(entry.form, entry.value);
+    matches!(form, 2 | 3).then(|| (take(&mut bytes), bytes))
 }
 
 /// Appends a value, and returns its form. The short form needs the incarnation and time of the origin.
@@ -143,6 +237,10 @@ pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
     if form < 2 {
         return Visible::Bytes(written(form, value));
     }
+    let (form, value) = without_notes(form, value);
+    if form == NO_VALUE {
+        return Visible::Nothing;
+    }
     match decode(form, value) {
         (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => Visible::Sum(base.plus(&sum)),
         (Some(bytes), _) => Visible::Bytes(bytes),
@@ -188,7 +286,7 @@ pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Numbe
 }
 
 pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {
-    block.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
+    sums_of(block, field).map_or(0, |(count, _)| count)
 }
 
 pub(crate) fn increments_of(
@@ -196,9 +294,9 @@ pub(crate) fn increments_of(
     field: &[u8],
     incarnation: Incarnation,
 ) -> Option<Increments> {
-    let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
+    let (count, mut bytes) = sums_of(block, field)?;
     let origin = block.origin();
-    let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
+    let sums = (0..count).map(|_| Increments::unpack(&origin, &mut bytes));
     let own = sums.filter(|(is_folded, sum)| !is_folded && sum.last.incarnation() == incarnation);
     own.last().map(|(_, sum)| sum)
 }
@@ -289,12 +387,13 @@ pub(crate) fn increment(
     let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
     let origin = block.origin();
     let end = entry.place.end;
-    let count = take(&mut entry.value);
+    // A field with notes has the count 0.
+    Some(take(&mut entry.value)).filter(|count| *count == 1)?;
     let from = end - entry.value.len();
     let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
     let until = end - entry.value.len();
     let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
-    if count > 1 || is_folded || !is_next || increments.is_closed(total, by, 0) {
+    if is_folded || !is_next || increments.is_closed(total, by, 0) {
         return None;
     }
     (increments.last, increments.total) = (dot, total.clone());

@@ -98,7 +98,7 @@ pub(crate) enum ValueState {
     Missing,
     /// A missing value replaces this one. Readers see it until that one is there.
     Replaced,
-    /// The bytes are no value, but an encoded [`FieldExpiry`](super::expiry::FieldExpiry).
+    /// The bytes are no value, but a note on the [expiries](super::expiry) of a field.
     Expiry,
 }
 

@@ -6,11 +6,12 @@ use serde_bytes::Bytes;
 
 use super::bits::{Digit, Text, with_bit};
 use super::value::GAP;
-use crate::format::PATCHES;
+use crate::format::{PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
 use crate::store::{Store, borrowed};
 use crate::types::change::Base;
+use crate::types::expiries::RANKED;
 use crate::types::{Change, Kind, Target};
 
 /// Bytes that a patch must save. Shorter values are written whole, so that nobody can lack them.
@@ -27,16 +28,18 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let is_plain = store.keys.is_missing_or_plain(key);
     let hides = !is_plain && store.passed(key) > 0;
     let rank = store.rank(key);
+    // The expiry of a decided value needs the epoch, or that of a later plain value would overrule it.
+    let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES { RANKED } else { 0 };
     let increments = if is_plain { Vec::new() } else { store.increments_under(key) };
     store.change(&Change::Write {
         at: Target::key(key),
-        time: store.now() + rank,
+        time: store.now() + rank + flag,
         value: Bytes::new(value),
         keeps_expiry: keeps_expiry || hides,
         seen: borrowed(&increments),
     });
     if hides && !keeps_expiry {
-        store.set_expiry(key, NEVER);
+        store.expire_written(key, NEVER);
     }
 }
 

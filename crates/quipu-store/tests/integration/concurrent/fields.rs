@@ -43,12 +43,15 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
         ("HINCRBY h f 1", "DEL h", 1, "1", "59"),
         ("HINCRBY h f 1", "FLUSHALL", 1, "1", "59"),
         ("HSETEX h KEEPTTL FIELDS 1 f 2", "HDEL h f", 1, "2", "59"),
+        ("HSETEX h KEEPTTL FIELDS 1 f 2", "HEXPIRE h 500 FIELDS 1 f", 1, "2", "500"),
+        ("HSETEX h KEEPTTL FIELDS 1 f 2", "HPERSIST h FIELDS 1 f", 1, "2", "-1"),
         ("HEXPIRE h 500 FIELDS 1 f", "HDEL h f", 1, "nothing", "-2"),
+        ("HSETEX h FXX FIELDS 1 f 2", "HDEL h f", 1, "nothing", "-2"),
         // The second site sees the field expire.
         ("HEXPIRE h 500 FIELDS 1 f", "", 100, "10", "400"),
         ("HINCRBY h f 1", "", 100, "nothing", "-2"),
-        ("HINCRBY h f 1", "HINCRBY h f 5", 100, "6", "-1"),
-        ("HINCRBY h f 1", "HSETEX h KEEPTTL FIELDS 1 f 5", 100, "6", "-1"),
+        ("HINCRBY h f 1", "HINCRBY h f 5", 100, "5", "-1"),
+        ("HINCRBY h f 1", "HSETEX h KEEPTTL FIELDS 1 f 5", 100, "5", "-1"),
     ] {
         for before in ["SET k v; HSETEX h EX 60 FIELDS 1 f 10", "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f"] {
             for (first, second) in [(0, 1), (1, 0)] {
@@ -61,6 +64,18 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
             }
         }
     }
+}
+
+#[test]
+fn an_increment_after_an_expiry_that_its_site_did_not_know_begins_anew() {
+    let mut sites = Sites::apart(FORMAT, "SET other 1", (0, ""), (1, ""), 0);
+    lines("HINCRBY h f 100; HEXPIRE h 1 FIELDS 1 f").for_each(|line| _ = sites.call(0, line));
+    pass(&mut sites, 4);
+    sites.call(1, "HINCRBY h f 1");
+
+    sites.heal();
+
+    assert_eq!(answers(&mut sites, "HGET h f"), ["1", "1"]);
 }
 
 #[test]
@@ -111,7 +126,8 @@ fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
     let mut sites =
         Sites::apart(FORMAT, before, (0, "HDEL i f"), (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"), 0);
     pass(&mut sites, 10);
-    assert_eq!(remove_expired(&mut sites, 0), 3);
+    // The site of the `HPERSIST` has removed its TTL when the `HDEL` arrived.
+    assert_eq!(remove_expired(&mut sites, 0), 2);
     assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
 }
 

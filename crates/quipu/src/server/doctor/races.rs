@@ -182,10 +182,18 @@ const fn explain(kind: RaceKind) -> &'static str {
             "Two sites replaced a string, and GETSET or SET GET missed the other value. A value was handed \
              out twice, or not at all."
         }
+        RaceKind::Revive => {
+            "One site deleted a value, and a write at another that relied on it has stayed. After SET XX, a \
+             session can outlive its logout. After a decrement, a quantity can be negative."
+        }
+        RaceKind::Expiry => {
+            "A TTL arrived after this site had written to the key or field. Expired content has stayed or \
+             returned, or a write just after the expiry time counts as expired."
+        }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
              redeems a one-time token. Or one deleted a number that another incremented: only the increment \
-             stays, so a quantity can be negative."
+             stays."
         }
         RaceKind::Increment => {
             "Two sites incremented the same number, and each reply lacked the other increment. The total is \

@@ -1,6 +1,6 @@
 //! `HEXPIRE` and the other commands with a list `FIELDS count field...`.
 //!
-//! The [rules](crate::types::string::expiry) for concurrent commands are with the state of a field.
+//! Concurrent commands follow the [rules of keys](crate::types::expiries).
 
 use std::borrow::Cow;
 
@@ -11,7 +11,9 @@ use crate::protocol::{
     choice, integer, is, reply,
 };
 use crate::store::Store;
-use crate::types::Fields;
+use crate::store::fields::{self, Lifetime};
+use crate::store::updates::update;
+use crate::types::{Fields, Target};
 
 /// The latest expiry that Redis accepts for a field, in milliseconds since 1970.
 pub(super) const LATEST: u64 = (1 << 46) - 1;
@@ -86,7 +88,7 @@ pub(crate) fn hgetdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         let value = value(store, args[0], field);
         value.write_to(out);
         if value.is_some() {
-            store.clear_field(args[0], field);
+            fields::remove(store, args[0], field);
         }
     }
     Ok(())
@@ -127,13 +129,12 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     store.refresh(key);
     let mut results = Vec::new();
     for [field, value] in pairs {
-        let until = match lifetime {
-            Some(Lifetime::Until(until)) => until,
-            Some(Lifetime::Kept) => expiry(store, key, field).unwrap_or(NEVER),
-            None => NEVER,
+        let set = |store: &mut Store| {
+            fields::set(store, key, field, value, lifetime.unwrap_or(Lifetime::Until(NEVER)))
         };
-        store.write_field(key, field, value);
-        results.push(set_expiry(store, key, field, until));
+        let stays =
+            if must_exist == Some(true) { update(store, Target::field(key, field), set) } else { set(store) };
+        results.push(if stays { CHANGED } else { REMOVED });
     }
     store.raise('h', "hset", key);
     if let Some(Lifetime::Until(until)) = lifetime {
@@ -163,7 +164,7 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> i64 {
     match expiry(store, key, field) {
         None => NO_FIELD,
         Some(NEVER) if until == NEVER => NO_EXPIRY,
-        Some(_) if store.expire_field_at(key, field, until) => CHANGED,
+        Some(_) if fields::expire_at(store, key, field, until) => CHANGED,
         Some(_) => REMOVED,
     }
 }
@@ -176,13 +177,6 @@ fn raise_events(store: &mut Store, key: &[u8], until: u64, results: &[i64]) {
     if results.contains(&REMOVED) {
         store.raise('h', "hdel", key);
     }
-}
-
-/// The expiry that `HGETEX` or `HSETEX` gives its fields.
-#[derive(Clone, Copy)]
-enum Lifetime {
-    Until(u64),
-    Kept,
 }
 
 /// The arguments of `HGETEX` and `HSETEX` after the key. They can come in any order.

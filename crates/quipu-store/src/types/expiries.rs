@@ -1,10 +1,12 @@
-//! The expiries of a key.
+//! The expiries of a key. A field of a hash follows the same rules.
 //!
 //! An expiry hides the values that were written before it. It does not hide later ones, so a key can have
-//! values of both kinds. Three rules decide whether an expiry counts:
+//! values of both kinds. Four rules decide whether an expiry counts:
 //!
 //! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had
 //!   prolonged before. `SET` and `PERSIST` give a key an expiry that never comes.
+//! - The TTL of the `SET` that wins is an exception. A *ranked* expiry has the time of the write for which it
+//!   was set, and overrules the longer ones that were set for earlier values.
 //! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a
 //!   key that has expired, and since when. Otherwise rounded times could make the new value seem too old.
 //! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent removal cannot
@@ -15,13 +17,18 @@
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, History, Incarnation, NEVER};
+use crate::causal::{Author, Dot, HELD, History, Incarnation, NEVER, interval, real_expiry};
 use crate::types::string::value::clock;
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
 const RETAINED: u64 = 1 << 63;
+
+/// The bit of [`Expiry::since`] that is set in a ranked expiry, which also has the epoch of its write. The time
+/// of a write has this bit if its own expiry is ranked. Since format 7.
+pub(crate) const RANKED: u64 = 1 << 62;
 
 /// One expiry of a key. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,9 +36,18 @@ pub(crate) struct Expiry {
     /// The change that set it.
     pub(crate) dot: Dot,
     /// The time since which this expiry, or one that it replaced, has kept the key alive. It includes
-    /// the bit [`RETAINED`], as in snapshots. [`Expiry::start`] returns the time alone.
+    /// the bits [`RETAINED`] and [`RANKED`], as in snapshots. [`Expiry::start`] returns the time alone.
     pub(crate) since: u64,
     pub(crate) until: u64,
+}
+
+/// An expiry or a mark as its author writes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NewExpiry {
+    pub(crate) since: u64,
+    pub(crate) until: u64,
+    /// The times of the expiries that it does not replace.
+    pub(crate) keeps: Vec<u64>,
 }
 
 /// All expiries of a key that no later one has replaced.
@@ -58,19 +74,38 @@ impl Expiry {
     /// Returns the expiry of a string that was written at a time. It never comes.
     #[inline]
     pub(crate) fn of_write(dot: Dot, time: u64, history: &History) -> Self {
-        Self { dot, since: if history.time(dot) == 0 { 0 } else { clock(time) }, until: NEVER }
+        let since = if time & RANKED == 0 { clock(time) } else { time };
+        Self { dot, since: if history.time(dot) == 0 { 0 } else { since }, until: NEVER }
+    }
+
+    pub(crate) const fn retained(dot: Dot, since: u64, until: u64) -> Self {
+        Self { dot, since: since | RETAINED, until }
     }
 
     pub(crate) const fn start(&self) -> u64 {
-        self.since & !RETAINED
+        clock(self.since)
     }
 
     pub(crate) const fn is_retained(&self) -> bool {
         self.since & RETAINED != 0
     }
 
-    const fn is_mark(&self) -> bool {
-        !self.is_retained() && self.since >= self.until
+    pub(crate) const fn is_mark(&self) -> bool {
+        !self.is_retained() && self.start() >= self.until
+    }
+
+    const fn is_ranked(&self) -> bool {
+        self.since & RANKED != 0
+    }
+
+    /// Returns the start with the epoch. It orders expiries as their values are ordered.
+    const fn rank(&self) -> u64 {
+        self.since & !(RETAINED | RANKED)
+    }
+
+    const fn overrules(&self, other: &Self) -> bool {
+        let is_longer = other.start() < self.until && self.until < other.until;
+        self.is_ranked() && is_longer && !other.is_retained() && other.rank() < self.rank()
     }
 
     const fn prolongs(&self, other: &Self) -> bool {
@@ -89,7 +124,7 @@ impl Expiries {
 
     /// Reads the last expiry.
     #[inline]
-    pub(super) fn touch(&self) -> u64 {
+    pub(crate) fn touch(&self) -> u64 {
         self.0.last().map_or(0, |expiry| expiry.until)
     }
 
@@ -127,16 +162,34 @@ impl Expiries {
         self.counting().filter(|until| *until <= time).max().unwrap_or(0)
     }
 
+    /// Returns the latest expiry that comes and is not held, even if it does not count, or 0.
+    #[inline]
+    pub(crate) fn latest_end(&self) -> u64 {
+        self.0.iter().map(|expiry| expiry.until).filter(|until| *until < HELD).max().unwrap_or(0)
+    }
+
     /// Returns the expiries that no other one had prolonged before.
     fn counting(&self) -> impl Iterator<Item = u64> {
+        let is_prolonged =
+            |one: &Expiry| self.0.iter().any(|other| other.prolongs(one) && !self.is_overruled(other));
         // A mark repeats an expiry that somebody may have replaced.
-        let set = self.0.iter().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        set.filter(|expiry| !self.0.iter().any(|other| other.prolongs(expiry))).map(|expiry| expiry.until)
+        let set = self.in_force().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
+        set.filter(move |expiry| !is_prolonged(expiry)).map(|expiry| expiry.until)
+    }
+
+    /// Returns all expiries except those of values that have lost. No change keeps those, because they would
+    /// outlive the winner's.
+    pub(crate) fn in_force(&self) -> impl Iterator<Item = &Expiry> {
+        self.0.iter().filter(|expiry| !self.is_overruled(expiry))
+    }
+
+    fn is_overruled(&self, expiry: &Expiry) -> bool {
+        self.0.iter().any(|other| other.overrules(expiry))
     }
 
     /// Returns the time since which the expiries after `passed` have kept the key alive, if there are any.
-    pub(crate) fn alive_since(&self, passed: u64) -> Option<u64> {
-        let ahead = self.0.iter().filter(|expiry| expiry.until > passed);
+    fn alive_since(&self, passed: u64) -> Option<u64> {
+        let ahead = self.in_force().filter(|expiry| expiry.until > passed);
         ahead.map(|expiry| expiry.start().max(passed)).min()
     }
 
@@ -188,6 +241,13 @@ impl Expiries {
         WriteTimes { marks, history }
     }
 
+    /// Returns the time of the latest mark that precedes a change in its incarnation, or 0.
+    pub(crate) fn marked(&self, dot: Dot) -> u64 {
+        let before =
+            self.marks().filter(|mark| mark.dot.incarnation() == dot.incarnation() && mark.dot < dot);
+        before.map(|mark| mark.since).max().unwrap_or(0)
+    }
+
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, history: &History) -> u64 {
         self.marks().map(|mark| mark.since).max().unwrap_or(0).max(history.times.latest())
@@ -231,7 +291,7 @@ impl Expiries {
     /// Adds a retained expiry. It replaces the retained ones that the author had seen and that end after `since`.
     pub(crate) fn retain(&mut self, author: &Author<'_>, since: u64, until: u64) {
         self.0.retain(|old| !(old.is_retained() && old.until > since && author.has_seen(old.dot)));
-        self.0.push(Expiry { dot: author.dot, since: since | RETAINED, until });
+        self.0.push(Expiry::retained(author.dot, since, until));
     }
 
     pub(crate) fn add(&mut self, expiry: Expiry) {
@@ -249,6 +309,71 @@ impl Expiries {
             self.0.retain(|old| !is_own(old) || keeps.contains(&old.until));
         }
         self.add(expiry);
+    }
+}
+
+/// The decisions of an author. `passed` is the last expiry that has passed, and `kept` are [those](Self::kept)
+/// that can still hide something.
+impl Expiries {
+    /// Returns the change that sets an expiry. It is ranked if it has the `rank` of a write.
+    pub(crate) fn new_expiry(
+        &self,
+        now: u64,
+        passed: u64,
+        until: u64,
+        rank: Option<u64>,
+        kept: Vec<u64>,
+    ) -> NewExpiry {
+        // Another site's clock can be ahead.
+        let until = until.max(passed + 1);
+        let since = match rank.filter(|rank| clock(*rank) < until) {
+            Some(rank) => RANKED | (rank + passed.saturating_sub(clock(rank))),
+            None => now.max(passed).min(self.alive_since(passed).unwrap_or(NEVER)),
+        };
+        NewExpiry { since, until, keeps: kept }
+    }
+
+    /// Returns the rank of the write for which the current expiry was set, if there is one.
+    pub(crate) fn rank_to_inherit(&self, passed: u64, has_write: impl Fn() -> bool) -> Option<u64> {
+        let ahead = self.in_force().filter(|expiry| expiry.until > passed && !expiry.is_retained());
+        let of_writes = ahead.filter(|expiry| expiry.is_ranked() || expiry.until == NEVER && has_write());
+        of_writes.map(Expiry::rank).max()
+    }
+
+    /// Returns the mark that must precede a write of the incarnation `me`, if it needs one.
+    #[inline]
+    pub(crate) fn new_mark(
+        &self,
+        me: Incarnation,
+        now: u64,
+        passed: u64,
+        is_visible: impl Fn() -> bool,
+        kept: impl FnOnce() -> Vec<u64>,
+    ) -> Option<NewExpiry> {
+        // An expiry that does not count now will count if the longer one is removed. The rounded time of the
+        // write must not lie before it then.
+        let recent = self.0.iter().map(|expiry| expiry.until).filter(|it| *it <= now && *it > interval(now));
+        let latest = recent.max().unwrap_or(0).max(passed);
+        if latest == 0 || self.marks_after(latest).any(|mark| mark.incarnation() == me) {
+            return None;
+        }
+
+        // An expiry that was retained for hidden values does not apply to the new ones.
+        let ahead = self.in_force().filter(|it| it.until > passed && (!it.is_retained() || is_visible()));
+        let keeps = ahead.map(|expiry| expiry.until).chain(kept()).collect();
+        Some(NewExpiry { since: now.max(passed), until: if passed > 0 { passed } else { latest }, keeps })
+    }
+
+    /// Returns the start and the end of the expiry that a frame with a write must repeat. Returns `None` if there
+    /// is none, or if one of the frame's changes, which are `open`, has set it.
+    pub(crate) fn to_retain(&self, hidden_until: u64, open: &Range<Dot>) -> Option<(u64, u64)> {
+        let until = self.next(hidden_until);
+        let is_in_frame = self.0.iter().any(|expiry| expiry.until == until && open.contains(&expiry.dot));
+        // A held expiry belongs to a followed Redis, which alone decides when the key ends.
+        if until == NEVER || real_expiry(until) != until || is_in_frame {
+            return None;
+        }
+        Some((self.alive_since(hidden_until)?, until))
     }
 }
 
@@ -277,6 +402,11 @@ mod tests {
             (&[(0, 500), (RETAINED, 100)], 500, 500),
             (&[(RETAINED, 100), (RETAINED, 500)], 500, 500),
             (&[(50, NEVER), (RETAINED, 100)], NEVER, 0),
+            // A ranked expiry overrules the longer ones of earlier values.
+            (&[(0, NEVER), (RANKED + 50, 100)], 100, 100),
+            (&[(RANKED, 500), (RANKED + 50, 100)], 100, 100),
+            (&[(RANKED + 50, 500), (RANKED + 50, 100)], 500, 500),
+            (&[(60, NEVER), (RANKED + 50, 100)], NEVER, 0),
         ] {
             let all = expiries(all);
             assert_eq!((all.next(0), all.last(1000)), (next, last));

@@ -1,0 +1,286 @@
+//! The writes to hash fields that can have expiries. Each makes the same decisions as its counterpart for keys.
+
+use std::borrow::Cow;
+
+use quipu_crdt::VersionVector;
+use serde_bytes::Bytes;
+
+use super::Store;
+use super::expiry::FoundField;
+use super::sums::borrowed;
+use super::writes::TAKEOVER;
+use crate::causal::{Dot, HELD, NEVER, real_expiry};
+use crate::format::TIMED_FIELDS;
+use crate::types::expiries::Expiry;
+use crate::types::string::expiry::{
+    FieldChange, TimedField, UntimedExpiry, expiry_dots, is_timed, is_untimed, timing,
+};
+use crate::types::{Change, Fields, Scalar, Target};
+
+/// The expiry that a field has after a write.
+#[derive(Clone, Copy)]
+pub(crate) enum Lifetime {
+    /// A time, which can be [`NEVER`].
+    Until(u64),
+    Kept,
+}
+
+/// Writes a field. Returns false if its expiry has passed, so that it is removed at once.
+pub(crate) fn set(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lifetime: Lifetime) -> bool {
+    if store.format < TIMED_FIELDS || with_notes(store, key, field).is_some_and(|it| is_untimed(&it)) {
+        return set_untimed(store, key, field, value, lifetime);
+    }
+
+    refresh(store, key, field);
+    let passed = passed(store, key, field);
+    let keeps_expiries = match lifetime {
+        Lifetime::Kept => store.retains_expiries() || with_notes(store, key, field).is_some(),
+        Lifetime::Until(_) => passed > 0,
+    };
+    if keeps_expiries {
+        let sums = store.sums_in_field(&Target::field(key, field));
+        let write = FieldChange::Write { time: store.now, value: Bytes::new(value), seen: borrowed(&sums) };
+        change(store, key, field, write);
+    } else {
+        store.write_field(key, field, value);
+    }
+
+    match lifetime {
+        Lifetime::Kept => retain(store, key, field),
+        Lifetime::Until(NEVER) if passed == 0 => {}
+        Lifetime::Until(until) => return expire(store, key, field, until, Some(store.now)),
+    }
+    true
+}
+
+/// Writes a field, and then its expiry. In format 6, each write removes the expiries that its author had seen.
+fn set_untimed(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lifetime: Lifetime) -> bool {
+    let until = match lifetime {
+        Lifetime::Until(until) => until,
+        Lifetime::Kept => {
+            stored_expiry(store, key, field).filter(|until| *until > store.now).map_or(NEVER, real_expiry)
+        }
+    };
+    store.write_field(key, field, value);
+    until == NEVER || expire_at(store, key, field, until)
+}
+
+/// Removes a field. An expiry that has passed goes on hiding older values.
+pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
+    let keeps = timed(store, key, field).and_then(|scalar| {
+        let timed = TimedField::of(&scalar);
+        Some(timed.passed(store.now)).filter(|passed| *passed > 0).map(|passed| timed.kept(passed))
+    });
+    let Some(keeps) = keeps else { return store.clear_field(key, field) };
+
+    let sums = store.sums_in_field(&Target::field(key, field));
+    change(store, key, field, FieldChange::Delete { seen: borrowed(&sums), keeps });
+}
+
+/// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
+pub(crate) fn expire_at(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> bool {
+    expire(store, key, field, until, None)
+}
+
+/// Sets an expiry like [`expire_at`]. `written` is the time of the value, if the same command has written it.
+fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) -> bool {
+    let until = if until == NEVER { NEVER } else { store.replay.held(until) };
+    let stays = until > store.now;
+    if stays {
+        set_expiry(store, key, field, until, written);
+    } else {
+        remove(store, key, field);
+    }
+    stays
+}
+
+fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) {
+    if store.format < TIMED_FIELDS {
+        return set_untimed_expiry(store, key, field, until, false);
+    }
+
+    let Some(scalar) = store.keys.content(key).and_then(|it| it.part::<Fields>()?.scalar(field)) else {
+        return;
+    };
+    let timed = TimedField::of(&scalar);
+    let passed = timed.passed(store.now);
+    let rank = written.or_else(|| timed.expiries.rank_to_inherit(passed, || timed.has_write()));
+    let expiry = timed.expiries.new_expiry(store.now, passed, until, rank, timed.kept(passed));
+    change(store, key, field, FieldChange::Expiry(expiry));
+}
+
+fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
+    let scalar = store.keys.content(key).and_then(|content| content.part::<Fields>()?.scalar(field));
+    let expiry = UntimedExpiry::new(scalar.as_deref(), until, is_retained);
+    store.change(&Change::UntimedExpiry { key: Bytes::new(key), field: Bytes::new(field), expiry });
+}
+
+/// Prepares a field for a new value. If the field has expired, it begins anew.
+pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
+    let Some(scalar) = with_notes(store, key, field) else { return };
+    if !is_timed(&scalar) {
+        return refresh_untimed(store, key, field);
+    }
+
+    let timed = TimedField::of(&scalar);
+    let passed = timed.passed(store.now);
+    if passed == 0 && timed.expiry() != NEVER && !timed.has_value() {
+        return store.clear_field(key, field);
+    }
+
+    let is_visible = || timed.has_value() && timed.expiry() > store.now;
+    if let Some(mark) =
+        timed.expiries.new_mark(store.me, store.now, passed, is_visible, || timed.kept(passed))
+    {
+        change(store, key, field, FieldChange::Expiry(mark));
+    }
+}
+
+fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
+    let Some(until) = stored_expiry(store, key, field).filter(|until| *until < HELD) else { return };
+    let retains = store.format < TIMED_FIELDS && store.retains_expiries();
+
+    if until <= store.now {
+        store.clear_field(key, field);
+        if retains {
+            // A concurrent increment has retained the passed expiry, which would hide the new value, too.
+            set_untimed_expiry(store, key, field, NEVER, true);
+        }
+    } else if retains {
+        let open = store.open_changes();
+        if !with_notes(store, key, field).is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot))) {
+            set_untimed_expiry(store, key, field, until, true);
+        }
+    }
+}
+
+/// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
+pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
+    let Some(scalar) = with_notes(store, key, field) else { return };
+    if store.format < TIMED_FIELDS || !store.retains_expiries() {
+        return;
+    }
+
+    let timed = TimedField::of(&scalar);
+    if let Some((since, until)) = timed.expiries.to_retain(timed.hidden_until, &store.open_changes()) {
+        change(store, key, field, FieldChange::Retain { since, until });
+    }
+}
+
+/// Removes this site's expiry from a field that others have emptied. It would apply to the next value.
+pub(super) fn drop_leftovers(store: &mut Store, key: &[u8], field: &[u8]) {
+    let has_leftovers = timed(store, key, field).is_some_and(|scalar| {
+        let timed = TimedField::of(&scalar);
+        let passed = timed.passed(store.now);
+        let is_own = |expiry: &Expiry| expiry.dot.incarnation() == store.me && expiry.until > passed;
+        !timed.has_value() && timed.expiries.iter().any(is_own)
+    });
+    if has_leftovers {
+        remove(store, key, field);
+    }
+}
+
+/// Removes what has expired in at most `max` fields, and returns their number. The arguments are those of
+/// [`Store::expire`].
+pub(super) fn free(
+    store: &mut Store,
+    since: u64,
+    until: u64,
+    known_by_all: &VersionVector,
+    max: usize,
+) -> usize {
+    let (history, me, now) = (&store.history, store.me, store.now);
+    let is_known = |dot: Dot| dot.number() <= known_by_all.of(history.id(dot.incarnation()));
+    let is_due = |_, field: &Scalar| {
+        let Some(timing) = timing(field) else { return false };
+        let time = if timing.cleanup > 0 { timing.cleanup } else { timing.until };
+
+        // One site is enough. The others wait whether it does its work.
+        let is_turn = time.saturating_add(TAKEOVER) <= until
+            || time <= until && expiry_dots(field).any(|dot| dot.incarnation() == me);
+        let is_over = || {
+            if is_timed(field) {
+                is_over(&TimedField::of(field), until, now, &is_known)
+            } else {
+                expiry_dots(field).all(is_known)
+            }
+        };
+        is_turn && !field.has(&|dot| history.time(dot) < since) && is_over()
+    };
+
+    let sweep = &mut store.field_sweeps.expired[usize::from(since > 0)];
+    let due = sweep.find(&store.keys, store.keys.fields().hiding(), &(0..=until), max, &is_due);
+    for FoundField { key, field, .. } in &due {
+        free_field(store, key, field, until);
+    }
+    due.len()
+}
+
+/// Returns true if a field has expiries that all members know and that none needs after the time `until`.
+fn is_over(field: &TimedField<'_>, until: u64, now: u64, is_known: &dyn Fn(Dot) -> bool) -> bool {
+    let expiries = &field.expiries;
+    if expiries.marks_after(until.saturating_add(1)).next().is_some() {
+        return false;
+    }
+
+    if field.has_value() {
+        let mut passed = expiries.iter().filter(|expiry| expiry.until <= until).peekable();
+        passed.peek().is_some() && passed.all(|expiry| is_known(expiry.dot))
+    } else {
+        expiries.iter().all(|expiry| is_known(expiry.dot) && (expiry.until <= until || expiry.until > now))
+    }
+}
+
+/// Removes the values of a field that have expired by a time, and the expiries that hide nothing else.
+fn free_field(store: &mut Store, key: &[u8], field: &[u8], until: u64) {
+    let Some(scalar) = store.keys.content(key).and_then(|it| it.part::<Fields>()?.scalar(field)) else {
+        return;
+    };
+    if !is_timed(&scalar) || !scalar.is_alive() {
+        // A field can be found twice, and the first time may have left only its newer values.
+        let is_hidden = timing(&scalar).is_some_and(|timing| timing.until <= until);
+        if is_hidden {
+            store.clear_field(key, field);
+        }
+        return;
+    }
+
+    let timed = TimedField::of(&scalar);
+    let keeps = timed.expiries.in_force().map(|expiry| expiry.until).filter(|it| *it > until).collect();
+    let free = FieldChange::freeing(&timed, timed.passed(until), keeps, &store.history);
+    change(store, key, field, free);
+}
+
+/// Lets the held expiry of a field count.
+pub(super) fn release(store: &mut Store, FoundField { key, field, expiry }: &FoundField) {
+    set_expiry(store, key, field, real_expiry(*expiry).max(store.now + 1), None);
+}
+
+fn change(store: &mut Store, key: &[u8], field: &[u8], change: FieldChange<'_>) {
+    store.change(&Change::Field { key: Bytes::new(key), field: Bytes::new(field), change });
+}
+
+/// Returns the last expiry of a field that has passed, or 0.
+fn passed(store: &Store, key: &[u8], field: &[u8]) -> u64 {
+    timed(store, key, field).map_or(0, |scalar| TimedField::of(&scalar).passed(store.now))
+}
+
+/// Returns the time from which a field with notes is hidden, even if that has passed.
+fn stored_expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
+    Some(timing(&*with_notes(store, key, field)?)?.until)
+}
+
+/// Returns a field if it follows the rules of keys.
+fn timed<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
+    with_notes(store, key, field).filter(|scalar| is_timed(scalar))
+}
+
+/// Returns a field with notes, unless its key has expired.
+#[inline]
+fn with_notes<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
+    if store.keys.fields().is_empty() {
+        return None;
+    }
+    let fields = store.keys.get(key, store.now)?.part::<Fields>()?;
+    fields.expiry(field).and_then(|_| fields.scalar(field))
+}

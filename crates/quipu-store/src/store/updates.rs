@@ -1,0 +1,185 @@
+//! Updates: the writes of `SET XX` and `HSETEX FXX`, which need an existing value.
+//!
+//! A removal takes only what its author had seen, so it would leave a concurrent update. On one Redis, either
+//! order leaves no value. A site therefore remembers its updates until all members have them. If a concurrent
+//! removal arrives, the site removes the update by a change of its own. Nothing of this is stored.
+
+use std::collections::BTreeMap;
+
+use super::races::{self, RaceKind};
+use super::{Store, fields};
+use crate::causal::{Author, Dot, Incarnation};
+use crate::format::REMOVED_UPDATES;
+use crate::frame::Parsed;
+use crate::keyspace::{Content, NEVER};
+use crate::types::string::expiry::{FieldChange, TimedField};
+use crate::types::{Change, Fields, Target};
+
+/// Maximum memory for the remembered updates, in bytes. A removal leaves further ones, and reports a race.
+const MAX_BYTES: usize = 16 << 20;
+
+/// Estimated memory of an update apart from its names, in bytes.
+const ENTRY: usize = 128;
+
+/// A key, and a field unless the update is of a string.
+type Subject = (Vec<u8>, Option<Vec<u8>>);
+
+/// The latest update of a string or field.
+#[derive(Clone, Copy)]
+struct Update {
+    write: Dot,
+    /// The value that it has replaced, directly or through earlier updates of this site.
+    origin: Dot,
+}
+
+/// The updates of this site that some member may not have.
+#[derive(Default)]
+pub(super) struct Updates {
+    latest: BTreeMap<Subject, Update>,
+    bytes: usize,
+    /// The number of this site's latest change that all members have.
+    known_by_all: u64,
+}
+
+impl Updates {
+    /// Forgets the updates up to a change that all members have.
+    pub(super) fn forget(&mut self, known_by_all: u64) {
+        if std::mem::replace(&mut self.known_by_all, known_by_all) != known_by_all {
+            self.latest.retain(|_, update| update.write.number() > known_by_all);
+            self.bytes = self.latest.keys().map(size_of_entry).sum();
+        }
+    }
+
+    /// Returns false if there is no room.
+    fn insert(&mut self, subject: Subject, update: Update) -> bool {
+        let growth = if self.latest.contains_key(&subject) { 0 } else { size_of_entry(&subject) };
+        let has_room = self.bytes + growth <= MAX_BYTES;
+        if has_room {
+            self.bytes += growth;
+            self.latest.insert(subject, update);
+        }
+        has_room
+    }
+
+    /// Takes the updates that a change would have removed if its author had seen them.
+    fn take_missed_by(&mut self, change: &Change<'_>, author: &Author<'_>) -> Vec<(Subject, Update)> {
+        let is_removal = match change {
+            Change::Clear { .. }
+            | Change::Flush
+            | Change::Field { change: FieldChange::Delete { .. }, .. } => true,
+            Change::Free { from, until, marks, .. } => (*from, *until) == (0, NEVER) && marks.is_empty(),
+            _ => false,
+        };
+        if !is_removal {
+            return Vec::new();
+        }
+
+        let first = (change.key().to_vec(), change.named_field().map(<[u8]>::to_vec));
+        let is_removed = |subject: &Subject| {
+            change.is_flush() || *subject == first || first.1.is_none() && subject.0 == first.0
+        };
+        let removed = self.latest.range(&first..).take_while(|(subject, _)| is_removed(subject));
+        let missed = removed.filter(|(_, update)| !author.has_seen(update.write));
+        let missed: Vec<_> = missed.map(|(subject, update)| (subject.clone(), *update)).collect();
+
+        for (subject, _) in &missed {
+            self.latest.remove(subject);
+            self.bytes -= size_of_entry(subject);
+        }
+        missed
+    }
+}
+
+/// Runs `write`, which replaces an existing string or field, and remembers it as an update.
+pub(crate) fn update<T>(store: &mut Store, at: Target<'_>, write: impl FnOnce(&mut Store) -> T) -> T {
+    // A draft decides in one order, and so has the Redis that a replay follows.
+    let is_ordered = store.history.settled().is_all() || store.draft.is_on() || store.replay.is_running();
+    if is_ordered {
+        return write(store);
+    }
+
+    let subject = (at.key.to_vec(), at.field.map(|field| field.to_vec()));
+    let replaced = values(store, &subject);
+    let earlier = store.updates.latest.get(&subject).filter(|update| replaced.contains(&update.write));
+    let origin = earlier.map(|update| update.origin).or_else(|| replaced.first().copied());
+
+    let result = write(store);
+
+    let written = values(store, &subject).into_iter().filter(|dot| dot.incarnation() == store.me).max();
+    let update = written.zip(origin).map(|(write, origin)| Update { write, origin });
+    if store.format < REMOVED_UPDATES || !update.is_some_and(|update| store.updates.insert(subject, update)) {
+        races::note_updated(store, at.key, at.field.map(|field| &field[..]));
+    }
+    result
+}
+
+/// Removes the updates that are concurrent with the removals in a frame. Call it before the frame is applied, so
+/// that values which its author has written afterwards stay.
+#[inline]
+pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: Incarnation) {
+    if store.updates.latest.is_empty() {
+        return;
+    }
+
+    let seen = store.history.seen_with(incarnation, &frame.header.seen);
+    let author = Author { dot: Dot::new(incarnation, frame.header.first), seen: &seen };
+    for change in &frame.changes {
+        for (subject, update) in store.updates.take_missed_by(change, &author) {
+            let values = values(store, &subject);
+            let has_begun_anew = update.origin.incarnation() == store.me && !author.has_seen(update.origin);
+            if has_begun_anew || !values.contains(&update.write) {
+                continue;
+            }
+
+            // Otherwise the removal may be of an earlier value, or other writes have to stay.
+            let is_alone = values.iter().all(|dot| *dot == update.write || author.has_seen(*dot));
+            match (&subject, author.has_seen(update.origin) && is_alone) {
+                ((key, None), true) => store.clear(key),
+                ((key, Some(field)), true) => fields::remove(store, key, field),
+                ((key, field), false) => {
+                    races::report(
+                        store,
+                        RaceKind::Revive,
+                        key,
+                        field.as_deref(),
+                        frame.header.incarnation.node,
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// Returns the changes that have written a string or field since it last expired. Written values come before sums.
+fn values(store: &Store, (key, field): &Subject) -> Vec<Dot> {
+    let scalar = store.keys.content(key).and_then(|content| match field {
+        None => content.counter_at(&Target::key(key)),
+        Some(field) => Content::part::<Fields>(content)?.scalar(field),
+    });
+    scalar.map_or_else(Vec::new, |scalar| TimedField::of(&scalar).newer_values().collect())
+}
+
+fn size_of_entry((key, field): &Subject) -> usize {
+    ENTRY + key.len() + field.as_ref().map_or(0, Vec::len)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{pair, pass, say};
+
+    #[test]
+    fn an_update_is_forgotten_once_all_members_have_it() {
+        let [mut paris, mut tokyo] = pair();
+        say(&mut tokyo, "SET k old");
+        pass(&mut tokyo, &mut paris);
+        let before = paris.version();
+        say(&mut paris, "SET k new XX");
+        pass(&mut paris, &mut tokyo);
+
+        for (known_by_all, count) in [(before, 1), (tokyo.version(), 0)] {
+            paris.expire(0, paris.now(), &known_by_all, 1);
+            assert_eq!(paris.updates.latest.len(), count);
+        }
+        assert_eq!(paris.updates.bytes, 0);
+    }
+}

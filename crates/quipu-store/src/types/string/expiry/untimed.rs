@@ -1,0 +1,84 @@
+//! The expiries of fields in format 6. They hide the whole field, whenever its parts were written.
+//!
+//! A field follows these rules until it gets an expiry of format 7:
+//!
+//! - An expiry belongs to the written values that its author had seen. If a concurrent `HSET` wins, the field
+//!   has the expiry of that value, or none.
+//! - Of concurrent expiries the latest counts. `HPERSIST` sets one that never comes.
+//! - An increment *retains* the expiry that its author saw. That one counts only if no client has set one.
+
+use serde::{Deserialize, Serialize};
+
+use super::{NoteKind, new_note, note_of};
+use crate::causal::{Author, Dot, NEVER};
+use crate::types::expiries::{Expiry, RANKED};
+use crate::types::string::value::ScalarWrite;
+use crate::types::string::{Scalar, is_seen};
+
+/// One expiry of a field, as frames and snapshots encode it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UntimedExpiry {
+    /// The time from which the field is hidden, in milliseconds since 1970.
+    until: u64,
+    is_retained: bool,
+    /// The [tags](tag) of the written values that the author had seen.
+    writes: Vec<(u64, u64)>,
+}
+
+impl UntimedExpiry {
+    /// Returns an expiry for the current content of a field.
+    pub(crate) fn new(field: Option<&Scalar>, until: u64, is_retained: bool) -> Self {
+        Self { until, is_retained, writes: field.into_iter().flat_map(Scalar::present).map(tag).collect() }
+    }
+
+    /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
+    pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
+        let is_replaced = |old: &ScalarWrite| match note_of(old) {
+            Some(NoteKind::Untimed) => !self.is_retained || decode(old).is_some_and(|old| old.is_retained),
+            Some(NoteKind::Expiry) => !self.is_retained,
+            _ => false,
+        };
+        field.take_all(|write| is_seen(author, write.dot) && is_replaced(write));
+
+        let bytes = postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
+        field.insert(new_note(NoteKind::Untimed, author.dot, bytes));
+        field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
+        field.tidy();
+    }
+
+    /// Returns the expiry that has the same effect under the rules of keys.
+    pub(super) fn converted(&self, dot: Dot) -> Expiry {
+        if self.is_retained {
+            return Expiry::retained(dot, 0, self.until);
+        }
+        let written = self.writes.iter().map(|(at, _)| *at).max().filter(|at| *at < self.until);
+        Expiry { dot, since: written.map_or(0, |at| at | RANKED), until: self.until }
+    }
+
+    /// Returns true if a client has set this expiry for a written value.
+    pub(super) fn is_set_for(&self, write: &ScalarWrite) -> bool {
+        !self.is_retained && self.writes.contains(&tag(write))
+    }
+}
+
+/// Returns the time from which a field with a value is hidden, or [`NEVER`] if none of its expiries counts.
+pub(super) fn counting(field: &Scalar) -> u64 {
+    let of = |write: Option<&ScalarWrite>| {
+        let belongs = |expiry: &UntimedExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
+        let expiries = field.writes().filter_map(decode).filter(belongs);
+        expiries.map(|expiry| (!expiry.is_retained, expiry.until)).max().map_or(NEVER, |(_, until)| until)
+    };
+    // Of values from the same millisecond, readers see any. It stays as long as the longest of them.
+    let latest = field.present().map(|write| (write.at, of(Some(write)))).max();
+    latest.map_or_else(|| of(None), |(_, until)| until)
+}
+
+/// Returns the time and the number of a write. Unlike its dot, they are the same at all sites.
+const fn tag(write: &ScalarWrite) -> (u64, u64) {
+    (write.at, write.dot.number())
+}
+
+pub(super) fn decode(write: &ScalarWrite) -> Option<UntimedExpiry> {
+    let bytes = (note_of(write) == Some(NoteKind::Untimed)).then(|| write.value.bytes())?;
+    postcard::from_bytes(bytes).ok()
+}

@@ -1,0 +1,263 @@
+//! Hash fields follow the expiry rules of keys: each random history runs on both, and all replies must agree.
+
+use std::ops::Range;
+
+use fastrand::Rng;
+
+use crate::format::{FIELD_EXPIRIES, FORMAT};
+use crate::testing::{frames_of, id, receive_all, restored, say};
+use crate::{Frame, Receipt, Reply, Store};
+
+const START: u64 = 1_000_000;
+const SITES: [&str; 3] = ["paris", "tokyo", "lima"];
+
+/// The commands on the key `k`, and on the field `f` of the hash `h`. `#` is a number, and `~` a TTL.
+const COMMANDS: [(&str, &str); 12] = [
+    ("INCRBY k #", "HINCRBY h f #"),
+    ("INCRBY k #", "HINCRBY h f #"),
+    ("INCRBY k #", "HINCRBY h f #"),
+    ("SET k #", "HSET h f #"),
+    ("SET k # PX ~", "HSETEX h PX ~ FIELDS 1 f #"),
+    ("SET k # KEEPTTL", "HSETEX h KEEPTTL FIELDS 1 f #"),
+    ("SET k # XX PX ~", "HSETEX h FXX PX ~ FIELDS 1 f #"),
+    ("PEXPIRE k ~", "HPEXPIRE h ~ FIELDS 1 f"),
+    ("PEXPIRE k ~", "HPEXPIRE h ~ FIELDS 1 f"),
+    ("PEXPIRE k ~ NX", "HPEXPIRE h ~ NX FIELDS 1 f"),
+    ("PERSIST k", "HPERSIST h FIELDS 1 f"),
+    ("DEL k", "HDEL h f"),
+];
+
+/// One step of a history.
+#[derive(Debug)]
+enum Step {
+    /// A site executes one of the [`COMMANDS`].
+    Command {
+        site: usize,
+        command: usize,
+        number: u64,
+        ttl: u64,
+    },
+    /// A site gets all frames that another one has.
+    Pass {
+        from: usize,
+        to: usize,
+    },
+    /// A site starts again from a snapshot.
+    Restart(usize),
+    /// All sites exchange their frames, and one removes what has expired.
+    Collect(usize),
+    /// A site begins to write the newest format.
+    Upgrade(usize),
+    Wait(u64),
+}
+
+/// Three sites that use either the key or the field.
+struct Cluster {
+    sites: Vec<Store>,
+    /// The frames that each site has.
+    logs: [Vec<Frame>; 3],
+    /// The times by which the clocks are ahead.
+    leads: [u64; 3],
+    now: u64,
+    is_field: bool,
+}
+
+impl Cluster {
+    fn new(is_field: bool, format: u8, leads: [u64; 3]) -> Self {
+        let mut sites: Vec<_> = SITES.iter().map(|name| Store::new(id(name, 1), 7)).collect();
+        for site in &mut sites {
+            site.write_format(format);
+        }
+
+        let mut cluster = Self { sites, logs: Default::default(), leads, now: START, is_field };
+        cluster.run(&Step::Wait(0));
+        cluster
+    }
+
+    fn run(&mut self, step: &Step) {
+        match *step {
+            Step::Command { site, command, number, ttl } => {
+                let line = if self.is_field { COMMANDS[command].1 } else { COMMANDS[command].0 };
+                say(
+                    &mut self.sites[site],
+                    &line.replace('#', &number.to_string()).replace('~', &ttl.to_string()),
+                );
+            }
+            Step::Pass { from, to } => self.pass(from, to),
+            Step::Restart(site) => {
+                let old = &self.sites[site];
+                self.sites[site] = restored(old, SITES[site], old.id().incarnation + 1);
+            }
+            Step::Collect(site) => {
+                self.heal();
+                let version = self.sites[site].version();
+                self.sites[site].expire(0, self.now, &version, 100);
+            }
+            Step::Upgrade(site) => self.sites[site].write_format(FORMAT),
+            Step::Wait(millis) => self.now += millis,
+        }
+
+        for (site, store) in self.sites.iter_mut().enumerate() {
+            self.logs[site].extend(frames_of(store));
+            store.set_time(self.now + self.leads[site]);
+        }
+    }
+
+    fn pass(&mut self, from: usize, to: usize) {
+        for frame in self.logs[from].clone() {
+            if self.sites[to].receive(&frame.bytes) == Ok(Receipt::Applied) {
+                self.logs[to].push(frame);
+                self.logs[to].extend(frames_of(&mut self.sites[to]));
+            }
+        }
+    }
+
+    /// Exchanges frames until all sites have the same. Receiving one can make a site remove its leftovers.
+    fn heal(&mut self) {
+        while self.sites.iter().any(|site| site.version() != self.sites[0].version()) {
+            (0..3).for_each(|from| self.pass(from, (from + 1) % 3));
+        }
+    }
+
+    /// Returns the value and the expiry that each site shows.
+    fn shown(&mut self) -> Vec<(Reply, Reply)> {
+        let is_field = self.is_field;
+        let read = |site: &mut Store| {
+            if !is_field {
+                return (say(site, "GET k"), Reply::Array(vec![say(site, "PEXPIRETIME k")]));
+            }
+            let value = say(site, "HGET h f");
+            let values = if value == Reply::Null { Vec::new() } else { vec![value.clone()] };
+            assert_eq!(say(site, "HVALS h"), Reply::Array(values));
+            (value, say(site, "HPEXPIRETIME h FIELDS 1 f"))
+        };
+        self.sites.iter_mut().map(read).collect()
+    }
+}
+
+/// Returns a history, and the leads of the clocks. Its TTLs are as short as its pauses, so that many pass.
+fn history(seed: u64) -> (Vec<Step>, [u64; 3]) {
+    let mut rng = Rng::with_seed(seed);
+    let scale = [60, 300, 3000][rng.usize(..3)];
+    let skew = if rng.bool() { 1 } else { scale };
+    let leads = [(); 3].map(|()| rng.u64(..skew));
+
+    let step = |number: u64| {
+        let site = rng.usize(..3);
+        match rng.u8(..24) {
+            0..11 => {
+                let (command, ttl) = (rng.usize(..COMMANDS.len()), rng.u64(1..3 * scale));
+                Step::Command { site, command, number: 1 << (number % 40), ttl }
+            }
+            11..15 => Step::Pass { from: site, to: (site + rng.usize(1..3)) % 3 },
+            15 => Step::Restart(site),
+            16 => Step::Collect(site),
+            _ => Step::Wait(rng.u64(..scale)),
+        }
+    };
+    ((0..10 + seed % 60).map(step).collect(), leads)
+}
+
+/// Returns the seeds to run. `QUIPU_HISTORIES=41..42` chooses others.
+fn seeds() -> Range<u64> {
+    let chosen = std::env::var("QUIPU_HISTORIES").unwrap_or_default();
+    let parse = |(first, end): (&str, &str)| Some(first.parse().ok()?..end.parse().ok()?);
+    chosen.split_once("..").and_then(parse).unwrap_or(0..200)
+}
+
+/// Runs a history on the key and on the field. Describes the first difference, if there is one.
+fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
+    let [mut keys, mut fields] = [false, true].map(|is_field| Cluster::new(is_field, FORMAT, leads));
+    let end = [Step::Collect(0), Step::Wait(20_000), Step::Collect(1), Step::Collect(2), Step::Collect(0)];
+    for (at, step) in steps.iter().chain(&end).enumerate() {
+        keys.run(step);
+        fields.run(step);
+
+        let (key, field) = (keys.shown(), fields.shown());
+        if let Some(site) = (0..3).find(|site| key[*site] != field[*site]) {
+            let [key, field] = [(&key, &keys), (&field, &fields)].map(|(shown, cluster)| {
+                format!("{:?} from {:?}", shown[site], cluster.sites[site].dump().into_values().next())
+            });
+            return Some(format!("after step {at}, site {site} shows\n{key}\n{field}"));
+        }
+    }
+
+    let is_left = fields.shown()[0].0 == Reply::Null && fields.sites[0].keys.remembered() > 0;
+    is_left.then(|| format!("the field has left {:?}", fields.sites[0].dump()))
+}
+
+#[test]
+fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
+    for seed in seeds() {
+        let (mut steps, leads) = history(seed);
+        let Some(mut problem) = difference(&steps, leads) else { continue };
+
+        for at in (0..steps.len()).rev() {
+            let step = steps.remove(at);
+            match difference(&steps, leads) {
+                Some(same) => problem = same,
+                None => steps.insert(at, step),
+            }
+        }
+        panic!("seed {seed}, leads {leads:?}: {steps:?}\n{problem}");
+    }
+}
+
+#[test]
+fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
+    for (seed, is_field) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
+        let (mut steps, leads) = history(seed);
+        let mut rng = Rng::with_seed(seed);
+        (0..3).for_each(|site| steps.insert(rng.usize(..steps.len()), Step::Upgrade(site)));
+
+        let mut cluster = Cluster::new(is_field, FIELD_EXPIRIES, leads);
+        for step in &steps {
+            let before = cluster.shown();
+            cluster.run(step);
+            let is_kept = !matches!(step, Step::Upgrade(_) | Step::Restart(_)) || cluster.shown() == before;
+            assert!(is_kept, "seed {seed}: {step:?} has changed a value");
+        }
+
+        // A merge of snapshots is not exact, but must give content that survives a restart.
+        let mut merged = restored(&cluster.sites[0], "copy", 1);
+        cluster.sites[1..].iter().for_each(|site| merged.merge(site.snapshot()).unwrap());
+        assert_eq!(restored(&merged, "copy", 2).dump(), merged.dump(), "seed {seed}");
+
+        cluster.heal();
+        cluster.now += leads.iter().max().unwrap();
+        cluster.leads = [0; 3];
+        cluster.run(&Step::Wait(0));
+        for _ in 0..4 {
+            let shown = cluster.shown();
+            assert!(
+                shown.iter().all(|one| *one == shown[0]),
+                "seed {seed}, leads {leads:?}: {shown:?}\n{steps:?}"
+            );
+            cluster.run(&Step::Wait(rng.u64(..1000)));
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
+    for seed in seeds() {
+        let (steps, leads) = history(seed);
+        let mut cluster = Cluster::new(true, FORMAT, leads);
+        let (first, rest) = steps.split_at(steps.len() / 2);
+        for step in first {
+            cluster.run(step);
+        }
+
+        let mut copy = Store::restore(id("copy", 1), 7, &cluster.sites[0].snapshot_head()).unwrap();
+        for step in rest {
+            cluster.run(step);
+        }
+        cluster.sites[0].chunks(1000).for_each(|chunk| copy.add_chunk(&chunk).unwrap());
+        receive_all(&mut copy, &cluster.logs[0]);
+        copy.set_time(cluster.sites[0].now());
+
+        cluster.sites[1] = copy;
+        let shown = cluster.shown();
+        assert_eq!(shown[1], shown[0], "seed {seed}, leads {leads:?}: {steps:?}");
+    }
+}
