@@ -210,19 +210,11 @@ impl World {
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
     for last in all.iter().filter(|(_, one)| one.is_safe) {
         let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else { continue };
-        let is_overridden = |by: (usize, &Operation), until: u64| {
-            all.iter().any(|other| {
-                let is_later = matches!(other.1.change, Change::Prolong(later, _) if later > until);
-                is_later && saw(*last, *other) && !saw(by, *other) && !saw(*other, by)
-            })
-        };
         let is_cause = |by: &&(usize, &Operation)| match by.1.change {
             Change::Clear(_) | Change::Flush => saw(**by, *last),
             Change::Prolong(u64::MAX, _) => false,
-            // An author who did not know the expiry, or knew a later concurrent one, did not say that it had passed.
-            Change::Prolong(until, _) if saw(*last, **by) && !is_overridden(**by, until) => {
-                last.1.time < until
-            }
+            // An author who did not know the expiry did not say that it had passed.
+            Change::Prolong(until, _) if saw(*last, **by) => last.1.time < until,
             Change::Prolong(until, _) => last.1.time - last.1.time % INTERVAL < until,
             _ => false,
         };
