@@ -55,7 +55,10 @@ impl Server {
             && source.users.is_empty()
             && range == self.shards.first().range()
         {
-            self.global.logger.warn(format!("the ACL file {} has no users", source.name));
+            self.global.logger.warn(format!(
+                "the ACL file {} has no users, so `default` has no password beyond `requirepass`",
+                source.name
+            ));
         }
         let Some(shard) = self.shards.get(range) else { return Ok(()) };
         let pending = Pending { source, is_new: shard.site.is_loading() };
@@ -79,8 +82,10 @@ impl Server {
                 continue;
             };
             let can_write = || shard.refusal(&self.global.config, true, false).is_none();
+            // A restored directory would take a file that the cluster has long replaced for a changed one.
+            let is_restored = shard.site.is_behind() && !self.pending_users[&range].is_new;
             if !shard.site.is_loading()
-                && (shard.site.only_reads() || can_write())
+                && (shard.site.only_reads() || !is_restored && can_write())
                 && let Some(pending) = self.pending_users.remove(&range)
             {
                 self.settle(range, &pending);
@@ -137,7 +142,11 @@ impl Server {
 
     /// Replaces all users with those of the ACL file.
     pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
-        self.replace_users(range, &UserSource::file(self.acl.catalog(), path)?)
+        let source = UserSource::file(self.acl.catalog(), path)?;
+        if self.shards.get(range).is_some_and(|shard| !shard.site.is_loading()) {
+            self.pending_users.remove(&range);
+        }
+        self.replace_users(range, &source)
     }
 
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {

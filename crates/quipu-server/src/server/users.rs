@@ -14,6 +14,9 @@ use crate::shard::script::gauges;
 /// The first format in which `FLUSHALL` leaves the reserved key.
 const FORMAT: u8 = 5;
 
+const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
+    change users at another site, or run ACL LOAD";
+
 /// The check of a client's permissions. It notes each denial in `ACL LOG`.
 pub(crate) struct AclCheck<'a> {
     acl: &'a mut Acl,
@@ -94,6 +97,10 @@ impl Server {
         let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
         shard.refusal(&self.global.config, true, false).map(UserError::WritesRefused).map_or(Ok(()), Err)?;
         Self::check_format(&shard.site)?;
+        if self.pending_users.get(&range).is_some_and(|pending| pending.provisional(&shard.site).is_some()) {
+            return Err(UserError::WritesRefused(AWAITS_MEMBERS.to_owned()));
+        }
+
         for (name, user) in users {
             store_user(&mut shard.site.store, name, *user);
         }

@@ -97,6 +97,30 @@ fn only_a_changed_file_replaces_the_users() {
 }
 
 #[test]
+fn a_restored_site_brings_no_deleted_user_back() {
+    let dir = TempDir::new();
+    let users = "user default on nopass ~* &* +@all\nuser leaver on >pw\n";
+    let option = format!("--aclfile {}", write(&dir, "users.acl", users).display());
+    let paris = Site::start("paris", &option);
+    let mut tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{} {option}", paris.port));
+    tokyo.until_member();
+    assert_eq!(Process::run(&tokyo.dir, "backup backup --data data").0, Some(0));
+
+    write(&dir, "users.acl", &format!("{users}user shop on >pw\n"));
+    paris.client().expect(&[("ACL LOAD", "+OK"), ("ACL DELUSER leaver", ":1")]);
+    assert_eq!(tokyo.stop(), Some(0));
+    fs::remove_dir_all(tokyo.dir.0.join("data")).unwrap();
+    fs::rename(tokyo.dir.0.join("backup"), tokyo.dir.0.join("data")).unwrap();
+    tokyo.restart();
+
+    tokyo.client().until("ACL SETUSER till on", |reply| reply == "+OK");
+    for site in [&paris, &tokyo] {
+        let users = site.client().until("ACL USERS", |users| users.contains("till"));
+        assert_eq!(users, "*[\"default\" \"shop\" \"till\"]");
+    }
+}
+
+#[test]
 fn the_last_user_line_can_be_removed() {
     let dir = TempDir::new();
     let mut site = configured(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
