@@ -14,6 +14,7 @@ use quipu_site::{EngineReply, EngineRequest, StoredMessage};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 
+use super::backlog::ReadProgress;
 use super::bucket::Bucket;
 use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
@@ -21,6 +22,7 @@ use super::login::{add_credentials, log_in};
 use super::provision;
 use super::thread;
 use super::traffic::{MAX_WAIT, Traffic};
+use crate::clock::steady;
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
 
@@ -76,6 +78,7 @@ const NO_THREAD: &str = "cannot run the client of NATS";
 pub(crate) struct Engine {
     client: Client,
     runtime: &'static Handle,
+    progress: Cell<ReadProgress>,
     name: String,
     directory: Option<String>,
     /// The prefix of JetStream's subjects, which depends on the domain.
@@ -278,6 +281,7 @@ impl Engine {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             runtime,
+            progress: Cell::new(ReadProgress::new(steady())),
             name,
             directory,
             api,
@@ -335,7 +339,10 @@ impl Engine {
 
     /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
     pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
+        let asked = steady();
         let state = self.info(false).await?.state;
+        self.note_progress(|progress| progress.note_end(state.last_sequence, asked));
+
         let first = state.first_sequence.max(1);
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
         if missing != self.deleted.get().0 {
@@ -394,7 +401,22 @@ impl Engine {
             self.bucket.end_loading().await;
             self.traffic.wait(Consumer::new(&self.context, &self.api, &self.stream, after)).await?
         };
-        reading.insert(consumer).read(&self.traffic).await
+
+        let consumer = reading.insert(consumer);
+        let messages = consumer.read(&self.traffic).await?;
+        self.note_progress(|progress| progress.note_read(consumer.position(), steady()));
+        Ok(messages)
+    }
+
+    fn note_progress(&self, change: impl FnOnce(&mut ReadProgress)) {
+        let mut progress = self.progress.get();
+        change(&mut progress);
+        self.progress.set(progress);
+    }
+
+    /// Returns true while the messages that arrive are several seconds old.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.progress.get().is_behind(steady())
     }
 }
 

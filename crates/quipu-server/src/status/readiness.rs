@@ -29,7 +29,7 @@ pub(crate) fn unreadiness(server: &Server, needs_home: bool) -> Option<String> {
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
         return Some(format!("LOADING this site is catching up with {name}, so its reads would be stale"));
     }
-    if serving().any(|shard| shard.lag.is_starting()) {
+    if serving().any(|shard| shard.lag.is_starting() || is_behind_shared_log(shard)) {
         return Some("LOADING this site is catching up with the shared log".to_owned());
     }
     if needs_home && !serving().all(|shard| has_home(shard, b"")) {
@@ -39,6 +39,12 @@ pub(crate) fn unreadiness(server: &Server, needs_home: bool) -> Option<String> {
         "LOADING all keys are strong, and their home is unavailable: `quipu members` shows the cause"
             .to_owned()
     })
+}
+
+/// The home is never behind in this sense, because some site must keep its clients.
+fn is_behind_shared_log(shard: &Shard) -> bool {
+    shard.nats().is_some_and(|session| session.engine.is_behind())
+        && shard.deciding_site() != Some(shard.site.name())
 }
 
 fn serves_some_key(shard: &Shard) -> bool {

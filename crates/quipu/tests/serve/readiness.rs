@@ -96,3 +96,21 @@ fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
     until_probe(port, "/ready", " 200 ");
     tokyo.client().expect(&[("GET session", "$-1")]);
 }
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_site_is_not_ready_while_it_is_far_behind_the_shared_log() {
+    let (nats, proxy, port) = (Nats::start(), Proxy::start(), free_ports());
+    proxy.lead_to(nats.port);
+    let paris = Site::start("paris", &nats.option());
+    paris.client().until("SET session in", |reply| reply == "+OK");
+    let _tokyo = Site::start("tokyo", &format!("{} --metrics 127.0.0.1:{port}", Nats::option_at(proxy.port)));
+    until_probe(port, "/ready", " 200 ");
+
+    proxy.shape(0, Some(100_000));
+    log_out_after_a_backlog(&paris);
+    until_probe(port, "/ready", "catching up with the shared log");
+
+    proxy.shape(0, None);
+    until_probe(port, "/ready", " 200 ");
+}

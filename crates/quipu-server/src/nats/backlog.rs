@@ -1,0 +1,82 @@
+//! The lag of a site behind the shared log.
+//!
+//! Links share the connection with the log. A backlog delays their heartbeats too, so they cannot show that lag.
+
+/// The age of its data from which a site is behind, in milliseconds: five seconds, and the time between two checks.
+const MAX_AGE: u64 = 7000;
+
+/// The time without a message after which a site is cut off or has everything, in milliseconds.
+const MAX_PAUSE: u64 = 2000;
+
+/// The progress of one session. Times are those of the steady clock.
+#[derive(Clone, Copy)]
+pub(super) struct ReadProgress {
+    /// The site has read all that the log had at this time.
+    complete_at: u64,
+    /// The end of the log at a later time, and that time. It stays until it is reached.
+    awaited: Option<(u64, u64)>,
+    /// The position of the latest message that was read, and the time at which it came.
+    read: Option<(u64, u64)>,
+}
+
+impl ReadProgress {
+    pub(super) const fn new(now: u64) -> Self {
+        Self { complete_at: now, awaited: None, read: None }
+    }
+
+    /// Notes the end of the log, as the answer to a request at the time `asked`.
+    pub(super) fn note_end(&mut self, position: u64, asked: u64) {
+        self.awaited.get_or_insert((position, asked));
+        self.settle();
+    }
+
+    pub(super) fn note_read(&mut self, position: u64, now: u64) {
+        self.read = Some((position, now));
+        self.settle();
+    }
+
+    fn settle(&mut self) {
+        // A session that has read nothing has begun at the end.
+        let is_reached = |(end, _): &mut (u64, u64)| self.read.is_none_or(|(position, _)| position >= *end);
+        if let Some((_, asked)) = self.awaited.take_if(is_reached) {
+            self.complete_at = asked;
+        }
+    }
+
+    /// Returns true while old messages keep arriving. A partition must not stop local commands.
+    pub(super) fn is_behind(&self, now: u64) -> bool {
+        now.saturating_sub(self.complete_at) > MAX_AGE
+            && self.read.is_some_and(|(_, at)| now.saturating_sub(at) < MAX_PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_site_is_behind_while_it_reads_what_is_old() {
+        let mut progress = ReadProgress::new(0);
+        progress.note_read(10, 1000);
+        progress.note_end(100, 2000);
+        progress.note_read(50, 7000);
+        assert!(!progress.is_behind(7000) && progress.is_behind(7001));
+
+        // The end that it reaches is old by then.
+        progress.note_end(200, 8000);
+        progress.note_read(150, 10_000);
+        assert!(progress.is_behind(10_000));
+
+        progress.note_end(200, 11_000);
+        progress.note_read(200, 11_500);
+        assert!(!progress.is_behind(11_500));
+    }
+
+    #[test]
+    fn a_site_that_is_cut_off_is_not_behind() {
+        let mut progress = ReadProgress::new(0);
+        progress.note_read(10, 1000);
+        progress.note_end(100, 2000);
+        assert!(!progress.is_behind(60_000));
+    }
+}
