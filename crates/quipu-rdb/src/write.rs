@@ -21,6 +21,13 @@ pub struct Writer<W> {
     sum: Checksum,
 }
 
+/// Returns true if the beginning of a file is that of Redis or Valkey. They note its time, and a [`Writer`] does not.
+pub fn is_from_redis(head: &[u8]) -> bool {
+    let mut note = vec![code::NOTE];
+    put_text(&mut note, b"ctime");
+    head.windows(note.len()).take(64).any(|bytes| bytes == note)
+}
+
 impl<W: Write> Writer<W> {
     /// Writes the beginning of a file.
     pub fn new(file: W) -> io::Result<Self> {

@@ -13,6 +13,7 @@ use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
 use crate::logging::Logger;
 use crate::server::{ServerHandle, ShardHandle, Shards};
+use crate::shard::saves::foreign_dump;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
@@ -74,6 +75,7 @@ pub(crate) fn open(
         notes: found,
     } = recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
+    notes.extend(foreign_dump(&directory));
     let failed = |error| StartError::Data(directory.clone(), error);
     notes.extend(content.store.check_starts().map_err(std::io::Error::other).map_err(failed)?);
     content.store.set_time(clock::wall());

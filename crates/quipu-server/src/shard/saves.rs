@@ -1,7 +1,7 @@
 //! `dump.rdb`: the data as a file that Redis 7.0 loads.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter};
+use std::io::{self, BufWriter, Read};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::mpsc::Receiver;
@@ -98,12 +98,31 @@ impl Saves {
     }
 }
 
+/// Describes a dump of Redis in a data directory. Its data may exist nowhere else, so no save replaces it.
+pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
+    let path = directory.join(NAME);
+    let mut head = Vec::new();
+    File::open(&path).ok()?.take(128).read_to_end(&mut head).ok()?;
+
+    quipu_rdb::is_from_redis(&head).then(|| {
+        format!(
+            "`{}` is a dump of Redis, which this server neither loads nor replaces: load it with `quipu import`, \
+             and move it away",
+            path.display()
+        )
+    })
+}
+
 /// Writes a file from its chunks. The old one stays until the new one is complete.
 pub(crate) fn write_rdb(
     directory: &Path,
     version: u16,
     chunks: &Receiver<(Vec<u8>, bool)>,
 ) -> io::Result<()> {
+    if let Some(problem) = foreign_dump(directory) {
+        return Err(io::Error::other(problem));
+    }
+
     let unfinished = directory.join(format!("{NAME}-unfinished"));
     let written =
         write_to(&unfinished, version, chunks).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
@@ -130,5 +149,32 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
             file.sync_data()?;
             unsynced = 0;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use super::*;
+
+    fn save(directory: &Path) -> io::Result<()> {
+        let (sender, chunks) = channel();
+        sender.send((Vec::new(), true)).unwrap();
+        write_rdb(directory, quipu_rdb::REDIS_7_0, &chunks)
+    }
+
+    #[test]
+    fn a_save_replaces_an_earlier_one_but_no_dump_of_redis() {
+        let directory = std::env::temp_dir().join(format!("quipu-saves-{}", std::process::id()));
+        fs::create_dir_all(&directory).unwrap();
+        save(&directory).unwrap();
+        save(&directory).unwrap();
+
+        let dump = b"REDIS0012\xfa\x09redis-ver\x057.4.7\xfa\x0aredis-bits\xc0\x40\xfa\x05ctime";
+        fs::write(directory.join(NAME), dump).unwrap();
+        assert!(save(&directory).unwrap_err().to_string().contains("quipu import"));
+        assert_eq!(fs::read(directory.join(NAME)).unwrap(), dump);
+        fs::remove_dir_all(directory).unwrap();
     }
 }
