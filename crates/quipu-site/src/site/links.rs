@@ -136,9 +136,9 @@ impl Site {
         self.peers.get(name)
     }
 
-    /// Returns all other sites that were linked since the start.
+    /// Returns the linked sites, and the other members that were linked since the start.
     pub fn peers(&self) -> impl Iterator<Item = (NodeName, &Peer)> {
-        self.peers.iter()
+        self.peers.iter().filter(|(name, peer)| peer.is_linked() || self.membership.others().contains(name))
     }
 
     /// Returns true if a site is this one, or is linked and not silent.

@@ -58,7 +58,8 @@ const ALL_TYPES: u8 = 6;
 const NO_ROOM: &str =
     "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
 
-const TOO_LONG: &str = "the script runs too long for a transaction, or for another site, and was stopped";
+const TOO_LONG: &str =
+    "the script runs too long for a transaction, another site or an elected home, and was stopped";
 
 /// Maximum number of bytes that a script may use.
 const MEMORY: usize = 64 << 20;

@@ -180,6 +180,9 @@ impl MoveCommand {
         }
         line.finish();
         say(format!("{} holds range {range}", to.address()));
+        if held.contains(&range) {
+            say("it was a holder before, so the range has one copy less: failover needs three voters");
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct HttpFlags {
         help_heading = SECURITY
     )]
     token_secret: Vec<Given<TokenSecret>>,
-    /// Port, or address and port, that serves only Prometheus metrics at /metrics, without a password [default: none]
+    /// Port, or address and port, that serves only /metrics for Prometheus, /health and /ready, without a password [default: none]
     #[arg(long, value_name = "[ADDRESS:]PORT", env = "QUIPU_METRICS", help_heading = NETWORK)]
     metrics: Option<Given<Address>>,
 }

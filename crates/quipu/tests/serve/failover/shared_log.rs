@@ -85,6 +85,26 @@ fn each_range_elects_and_one_witness_serves_all() {
     until_field(&bob, "home_elected", "0");
 }
 
+#[test]
+#[ignore = "needs nats-server"]
+fn the_former_holder_of_a_range_is_no_missing_peer() {
+    let nats = Nats::start();
+    let start = |name, hold| {
+        let site = Site::start(name, &format!("{} --ranges 2 --failover --hold {hold}", nats.option()));
+        site.client().until("CLUSTER SLOTS", |reply| reply.contains(&format!(":{}", site.port)));
+        site
+    };
+    let [ann, bob, cem, dan] =
+        [("ann", "0-1"), ("bob", "0-1"), ("cem", "0-1"), ("dan", "1")].map(|(name, hold)| start(name, hold));
+    until_field(&bob, "home_spare_voters", "1");
+
+    quipu(&ann, &format!("move 0 --to 127.0.0.1:{}", dan.port));
+    for site in [&bob, &cem] {
+        site.client()
+            .until("INFO replication", |info| !info.contains("name=ann,") && info.contains("name=dan,"));
+    }
+}
+
 /// Silences the server that leads all ranges and is their master in `CLUSTER SLOTS`. Returns the time until
 /// another server sends cluster clients to itself.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
