@@ -84,3 +84,6 @@ pub(crate) const RANKED_EXPIRIES: u8 = 7;
 
 /// The first format in which a removal also takes a concurrent `SET XX` or `HSETEX FXX`.
 pub(crate) const REMOVED_UPDATES: u8 = 7;
+
+/// The first format in which concurrent edits of a string merge.
+pub(crate) const EDITS: u8 = 7;

@@ -123,11 +123,12 @@ pub use store::elections::AwaitedElection;
 pub use store::races::{Race, RaceKind, RaceTally, Races};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
-    Answers, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent, KeyEvents,
-    LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay, SLEW_INTERVAL,
-    SiteNames, Stale, StaleKey, Store, Ttl, Watches,
+    Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent,
+    KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay,
+    SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, fold_edits, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, Stock};
+pub use types::string::writes::merges_edits;

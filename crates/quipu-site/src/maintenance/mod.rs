@@ -1,9 +1,11 @@
 //! The periodic work that depends on what all members have. This file drops what no site needs any more.
 //!
 //! `membership.rs` dials and chooses the format, `expiry.rs` removes keys, `values.rs` requests values.
+//! `edits.rs` folds the edits of strings.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `shared_log`.
 
+mod edits;
 pub(crate) mod expiry;
 mod membership;
 mod values;
@@ -45,16 +47,18 @@ pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut C
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
         cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));
     }
+    edits::fold(others, peers, cx);
 }
 
 /// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.
-pub(crate) fn collect_read_only(members: &[NodeName], cx: &mut Cx<'_>) {
+pub(crate) fn collect_read_only(members: &[NodeName], requests: &mut ValueRequests, cx: &mut Cx<'_>) {
     drop(cx.store.keys.take_read());
     drop(cx.store.keys.take_lazy_free());
     cx.store.settle(members);
     if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &VersionVector::default());
     }
+    edits::fold_read_only(members, &mut requests.conflicts_asked, cx);
 }
 
 #[cfg(test)]

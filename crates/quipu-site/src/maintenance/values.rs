@@ -21,9 +21,13 @@ const LOST: u64 = 30_000;
 /// Maximum number of keys that a site asks for at a time. The answers can be long.
 const MAX_KEYS: usize = 100;
 
-/// The requests for missing values, by key.
+/// The requests for missing values.
 #[derive(Default)]
-pub(crate) struct ValueRequests(BTreeMap<Vec<u8>, Asked>);
+pub(crate) struct ValueRequests {
+    keys: BTreeMap<Vec<u8>, Asked>,
+    /// The time at which a read replica last asked for the strings with conflicts.
+    pub(super) conflicts_asked: SteadyTime,
+}
 
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +47,7 @@ impl ValueRequests {
         let missing = cx.store.missing();
         // Two sites that go on patching the same key could otherwise exchange its value all the time.
         let is_missing = |key: &Vec<u8>| missing.binary_search_by(|(missing, _)| missing.cmp(key)).is_ok();
-        self.0.retain(|key, asked| {
+        self.keys.retain(|key, asked| {
             if !is_missing(key) {
                 *asked = Asked { since: now, complete: now, ..*asked };
             }
@@ -55,7 +59,7 @@ impl ValueRequests {
             members.filter(|all| all.iter().all(|name| *name == cx.name() || peers.is_linked(*name)));
         let mut count = 0;
         for (key, author) in missing {
-            let asked = self.0.entry(key.clone()).or_insert(Asked {
+            let asked = self.keys.entry(key.clone()).or_insert(Asked {
                 since: now,
                 next: SteadyTime::ZERO,
                 complete: now,
@@ -88,7 +92,7 @@ impl ValueRequests {
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{FORMAT, Reply};
+    use quipu_store::Reply;
 
     use super::*;
     use crate::testing::{Host, store, write};
@@ -97,7 +101,8 @@ mod tests {
     /// Creates a site that lacks a value which a process of paris has made.
     fn lacking(name: &str, address: &str) -> Host {
         let mut killed = store("paris", 9);
-        killed.write_format(FORMAT);
+        // Later formats have edits in place of patches.
+        killed.write_format(6);
         let written = write(&mut killed, &format!("SET k {}", "x".repeat(2000)));
         killed.set_time(1);
         // The site starts again without the patch, replaces the value, and gets the patch from another site.

@@ -351,7 +351,7 @@ impl Site {
             shared_log.as_mut().map_or(WalOffset::MAX, |log| log.needed(cx)).min(snapshots.newest());
         if let Some(shared_log) = shared_log.as_mut().filter(|_| cx.replica.only_reads()) {
             homes.readiness.note_read_only();
-            maintenance::collect_read_only(others, cx);
+            maintenance::collect_read_only(others, missing_values, cx);
             cx.out.push(Effect::DropWalBefore(releasable));
             missing_values.request(peers, cx);
             // There may be no message to wait for.

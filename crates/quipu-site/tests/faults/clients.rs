@@ -6,7 +6,7 @@ use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::{Frame, Reply};
 
 use crate::classes::{Clients, Event};
-use crate::history::{Change, End, Operation};
+use crate::history::{Change, End, Operation, edited};
 use crate::sabotage::Sabotage;
 use crate::world::World;
 
@@ -34,7 +34,7 @@ impl World {
             return;
         }
         for _ in 0..self.rng.usize(1..4) {
-            if self.class.clients == Clients::Strings && self.rng.u8(..4) > 0 {
+            if self.writes_patches || self.class.clients == Clients::Strings && self.rng.u8(..4) > 0 {
                 self.patch(site);
             } else {
                 self.execute(site);
@@ -245,27 +245,25 @@ impl World {
     /// Changes a long string.
     fn patch(&mut self, site: usize) {
         let (key, number) = (format!("l{}", self.rng.u8(..2)), self.history.0.len());
-        let mut text = match self.call(site, &format!("GET {key}")) {
-            Reply::Bulk(value) => String::from_utf8_lossy(&value).into_owned(),
-            _ => String::new(),
+        let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
+        let store = &self.site(site).store;
+        let (seen, merges) = (store.version(), quipu_store::merges_edits(store));
+        let time = self.history.time_of_edit(&key, &seen, store.id(), store.now());
+        let edit = |from, part: String| {
+            if merges { Change::Edit { time, from, part } } else { Change::Text(edited(shown, from, &part)) }
         };
         let (command, change) = match self.rng.u8(..12) {
             0 => (format!("DEL {key}"), Change::Clear(None)),
             1 | 2 => {
-                text = format!("{number}-").repeat(LONG / 2);
+                let text = format!("{number}-").repeat(LONG / 2);
                 (format!("SET {key} {text}"), Change::Text(text))
             }
             3..6 => {
-                let (from, part) = (self.rng.usize(..LONG), format!("<{number}>"));
-                let command = format!("SETRANGE {key} {from} {part}");
-                let rest = text.get(from + part.len()..).unwrap_or_default().to_owned();
-                text.truncate(from);
-                let gap = "\0".repeat(from - text.len());
-                (command, Change::Text(text + &gap + &part + &rest))
+                let from = self.rng.usize(..LONG);
+                (format!("SETRANGE {key} {from} <{number}>"), edit(Some(from), format!("<{number}>")))
             }
-            _ => (format!("APPEND {key} +{number}"), Change::Text(format!("{text}+{number}"))),
+            _ => (format!("APPEND {key} +{number}"), edit(None, format!("+{number}"))),
         };
-        let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command:.40} -> {reply:?}"));
         if reply != Reply::Integer(0) {

@@ -30,8 +30,14 @@ pub(crate) enum Change {
     Remove(u8),
     Expire(u64),
     Sketch(usize),
-    /// Writes a string. With `APPEND` and `SETRANGE`, most of it is what their site showed.
+    /// Writes a string. With a patch, most of it is what its site showed.
     Text(String),
+    /// Writes a part of a string at a position, or appends it. Edits apply in the order of their times.
+    Edit {
+        time: u64,
+        from: Option<usize>,
+        part: String,
+    },
     /// Writes a value at a place of a list. An element that was pushed to an end has its value as its place.
     Element {
         place: usize,
@@ -136,17 +142,20 @@ impl History {
                 });
                 format!("{:?}", members.collect::<BTreeSet<_>>())
             }
-            "l" => {
-                let texts = alive.iter().filter_map(|one| match &one.change {
-                    Change::Text(text) => Some((one.time, one.incarnation, text)),
-                    _ => None,
-                });
-                texts.max().map_or_else(|| "-".to_owned(), |(_, _, text)| text.clone())
-            }
+            "l" => long_string(&alive),
             "p" => alive.iter().filter(|one| matches!(one.change, Change::Sketch(_))).count().to_string(),
             _ => value(&alive, None),
         };
         (content, expiry)
+    }
+
+    /// Returns the time of a site's next edit of a string, which follows all edits that the site knows.
+    pub(crate) fn time_of_edit(&self, key: &str, version: &VersionVector, by: ReplicaId, now: u64) -> u64 {
+        let times = self.alive(key, version, by).into_iter().filter_map(|(_, one)| match one.change {
+            Change::Edit { time, .. } => Some(time + u64::from(one.incarnation != by)),
+            _ => None,
+        });
+        times.fold(now, u64::max)
     }
 
     /// Returns the place of a value in a list.
@@ -290,6 +299,33 @@ pub(crate) fn value(alive: &[&Operation], field: Option<u8>) -> String {
         None if steps.is_empty() => "-".to_owned(),
         _ => (written.map_or(0, |(_, _, value)| value) + steps.iter().sum::<i64>()).to_string(),
     }
+}
+
+/// Returns a long string: the latest written one, with all edits.
+fn long_string(alive: &[&Operation]) -> String {
+    let mut written = None;
+    let mut edits = Vec::new();
+    for one in alive {
+        match &one.change {
+            Change::Text(text) => written = written.max(Some((one.time, one.incarnation, text))),
+            Change::Edit { time, from, part } => edits.push(((*time, one.incarnation), *from, part)),
+            _ => {}
+        }
+    }
+    edits.sort_by_key(|(rank, ..)| *rank);
+
+    let edit = |text: Option<String>, (_, from, part): (_, _, &String)| {
+        Some(edited(text.unwrap_or_default(), from, part))
+    };
+    edits.into_iter().fold(written.map(|(_, _, text)| text.clone()), edit).unwrap_or_else(|| "-".to_owned())
+}
+
+/// Writes a part at a position of a text, or appends it.
+pub(crate) fn edited(mut text: String, from: Option<usize>, part: &str) -> String {
+    let from = from.unwrap_or(text.len());
+    text += &"\0".repeat((from + part.len()).saturating_sub(text.len()));
+    text.replace_range(from..from + part.len(), part);
+    text
 }
 
 /// Returns the elements of a list in the order of their places. Of concurrent values at a place, the later is shown.

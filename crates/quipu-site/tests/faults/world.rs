@@ -32,6 +32,9 @@ const RECENT: usize = 1000;
 /// Time for which ids are remembered if no directory can lose them, in milliseconds.
 const IDS: u64 = 100;
 
+/// The last format in which sites that have others write patches.
+const PATCHING: u8 = 6;
+
 pub(crate) struct World {
     pub(crate) class: Class,
     pub(crate) sabotage: Option<Sabotage>,
@@ -59,6 +62,8 @@ pub(crate) struct World {
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
+    /// True if the sites run the last release in which `APPEND` and `SETRANGE` write patches.
+    pub(crate) writes_patches: bool,
     /// True once a site has merged two snapshots.
     pub(crate) has_merged: bool,
     /// The first wrong step that the final content does not show.
@@ -114,6 +119,7 @@ impl World {
             delays: BTreeMap::new(),
             twins: BTreeSet::new(),
             hopeless: None,
+            writes_patches: class.clients == Clients::Strings && seed.is_multiple_of(3),
             has_merged: false,
             problem: None,
             events: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
@@ -163,7 +169,13 @@ impl World {
         let (name, is_on_shared_log) =
             (format!("s{at}"), self.class.shared_log || at > 0 && self.places[0].is_on_shared_log);
         let is_old = matches!(self.class.event, Event::Upgrade | Event::Clock);
-        let format = if is_old { OLDEST } else { FORMAT };
+        let format = if is_old {
+            OLDEST
+        } else if self.writes_patches {
+            PATCHING
+        } else {
+            FORMAT
+        };
         self.places.push(Place {
             name,
             directory,

@@ -158,13 +158,13 @@ fn a_task_and_its_result_are_one_frame_whatever_the_size() {
     let mut cluster = Cluster::new();
     let asker = cluster.sites[1].id();
     cluster.decide(|draft, source| {
-        run(draft, source, 0, "SETRANGE a 17000000 x");
+        run(draft, source, 0, &format!("SET a {}", "x".repeat(17_000_000)));
         run(draft, source, 0, "SET b 1");
         draft.answer(asker, 1, 0, b"done");
     });
     let [frame] = &cluster.open()[..] else { panic!("there is one frame") };
     assert_eq!(results_of(&frame.bytes).count(), 1);
-    assert!(frame.bytes.len() > 17_000_000, "a draft writes whole values");
+    assert!(frame.bytes.len() > 17_000_000);
 }
 
 #[test]
@@ -192,7 +192,10 @@ fn a_plain_flush_leaves_what_open_frames_have_written() {
 
 #[test]
 fn a_draft_gets_the_value_of_a_patch_whose_base_it_has_replaced() {
-    let mut cluster = cluster_with("SETRANGE k 2000 x");
+    // Later formats have edits in place of patches.
+    let mut cluster = Cluster::with_format(crate::ELECTIONS);
+    cluster.plain(1, "SETRANGE k 2000 x");
+    cluster.sync();
     cluster.task("GETSET k short");
     cluster.tick(100);
     cluster.plain(0, "APPEND k y");

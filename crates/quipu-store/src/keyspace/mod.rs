@@ -4,11 +4,13 @@
 //! - `expired.rs`: hidden values beside newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
 //! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
+//! - `edited.rs`: the strings with logged edits.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 //!
 //! Imports: `causal`, `collections`, `database`, `frame`, `number`, `types`.
 
 mod content;
+mod edited;
 mod expired;
 mod fields;
 mod ids;
@@ -33,6 +35,8 @@ pub(crate) use crate::types::expiries::Expiry;
 use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
 pub(crate) use content::Content;
 use content::{Contents, Short, Unboxed};
+pub(crate) use edited::EditConflict;
+use edited::EditedStrings;
 use fields::FieldIndex;
 use ids::CountersWithIds;
 use moves::Moves;
@@ -97,6 +101,7 @@ pub struct Keyspace {
     /// The keys in which fields have expired, each with their number, until the store reports them.
     expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: CountersWithIds,
+    edited: EditedStrings,
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
     /// The cells and earlier sums of counters with pending increments whose sum is no integer of 64 bits.
@@ -130,6 +135,7 @@ impl Keyspace {
             fields: FieldIndex::default(),
             expired_fields: Vec::new(),
             with_ids: CountersWithIds::default(),
+            edited: EditedStrings::default(),
             pending: Vec::new(),
             fractions: Vec::new(),
             ahead: Vec::new(),
@@ -400,6 +406,9 @@ impl Keyspace {
             }
         });
         self.lazy_free = lazy_free;
+        if matches!(change, Change::Edit { .. }) {
+            self.limit_edits(cell, author.dot, history);
+        }
         if is_moved {
             self.moves.note(cell);
         }
@@ -494,7 +503,9 @@ impl Keyspace {
         let before = (object.kind().is_some(), object.expiry());
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
+        let backlog = object.edit_backlog();
         change(object);
+        self.edited.update(cell, backlog, object.edit_backlog());
         object.hide_fields(self.now, self.seed);
         let new_times = object.field_times();
         if field_times != new_times {

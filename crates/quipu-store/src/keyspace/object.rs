@@ -18,8 +18,8 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::types::hash::apply_to_field;
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, FieldTimes, Fields, HllShares, Kind,
-    Members, Part, PartialSums, Parts, Scalar, Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields, HllShares,
+    Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -67,6 +67,9 @@ pub(crate) struct PartsSnapshot<'a> {
     pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>,
     /// The changed bits of both strings.
     pub(crate) bits: [Option<Cow<'a, Bits>>; 2],
+    /// Their edits, since format 7. A chunk contains them separately.
+    #[serde(skip)]
+    pub(crate) edits: [Option<Cow<'a, EditLog>>; 2],
 }
 
 impl Object {
@@ -196,6 +199,7 @@ impl Object {
 impl Object {
     /// Applies a change. Returns true if earlier entries may be in other cells now.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
+        self.scalar.expect_change(author.dot, env.history);
         if change.writes() {
             self.begin(author.dot, env);
         }
@@ -274,6 +278,11 @@ impl Object {
                     scalar.set_bit(author, *at, *digit, env.history.settled());
                 });
             }
+            Change::Edit { time, edit, .. } => {
+                self.edit_string(author.dot, env, &|scalar| {
+                    scalar.edit(author.dot, *time, edit, env.history)
+                });
+            }
             Change::Value { key, of: (incarnation, number), value } => {
                 if let Some(incarnation) = env.history.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
@@ -302,6 +311,15 @@ impl Object {
         for (field, value) in fields {
             let at = Target::field(&[], field);
             self.change_scalar_dyn(&at, env, &|scalar| scalar.write(author, time, value, &[]));
+        }
+    }
+
+    /// Edits the string. A new edit leaves hidden values as they are, because joining them takes linear time.
+    fn edit_string(&mut self, dot: Dot, env: Env<'_>, edit: &dyn Fn(&mut Scalar)) {
+        if self.expired.is_none() || self.expiries.written(env.history).at(dot) >= self.hidden_until() {
+            edit(&mut self.scalar);
+        } else {
+            self.change_scalar_dyn(&Target::key(&[]), env, edit);
         }
     }
 
@@ -387,8 +405,11 @@ impl Object {
         });
         let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_snapshot);
         let bits = std::array::from_fn(|_| strings.next().flatten());
-        let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && bits == [None, None];
-        (!is_empty).then_some(PartsSnapshot { parts, sinces, expired, bits })
+        let mut strings = self.strings().filter(|_| is_first).map(Scalar::edits);
+        let edits = std::array::from_fn(|_| strings.next().flatten().map(Cow::Borrowed));
+        let is_plain = bits == [None, None] && edits == [None, None];
+        let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && is_plain;
+        (!is_empty).then_some(PartsSnapshot { parts, sinces, expired, bits, edits })
     }
 
     /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
@@ -416,7 +437,11 @@ impl Object {
         for part in fields.into_iter().chain(members).chain(hlls) {
             self.parts.restore(part, name, env.seed);
         }
-        if let Some(PartsSnapshot { parts, expired, bits: [bits, old_bits], .. }) = more {
+        if let Some(PartsSnapshot {
+            parts, expired, bits: [bits, old_bits], edits: [edits, old_edits], ..
+        }) = more
+        {
+            self.scalar.restore_edits(edits, name);
             self.scalar.restore_bits(bits, name);
             for part in parts {
                 self.parts.restore(part, name, env.seed);
@@ -425,6 +450,7 @@ impl Object {
                 let mut old = Self { scalar: scalar.into_owned(), ..Self::default() };
                 old.scalar.rename(name);
                 old.scalar.restore_bits(old_bits, name);
+                old.scalar.restore_edits(old_edits, name);
                 for part in parts {
                     old.parts.restore(part, name, env.seed);
                 }

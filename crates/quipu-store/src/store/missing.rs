@@ -57,14 +57,17 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 mod tests {
     use crate::store::outbox::BUFFER;
     use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
-    use crate::{Cursor, FORMAT, OLDEST, Store};
+    use crate::{Cursor, OLDEST, Store};
+
+    /// The last format in which sites that have others write patches.
+    const PATCHING: u8 = crate::format::EDITS - 1;
 
     #[test]
     fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let mut head = Vec::new();
         let mut frames = Vec::new();
-        for (format, max) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
+        for (format, max) in [(OLDEST, 3 << 20), (PATCHING, 200)] {
             paris.write_format(format);
             call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
             apply(&mut tokyo, &frames_of(&mut paris));
@@ -90,7 +93,7 @@ mod tests {
     #[test]
     fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.write_format(FORMAT);
+        paris.write_format(PATCHING);
         call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
         apply(&mut tokyo, &frames_of(&mut paris));
         paris.set_time(1);
@@ -110,7 +113,7 @@ mod tests {
     #[test]
     fn a_flush_removes_a_value_that_this_site_lacks() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.write_format(FORMAT);
+        paris.write_format(PATCHING);
         for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
             call(&mut paris, &args);
             apply(&mut tokyo, &frames_of(&mut paris));

@@ -12,7 +12,7 @@
 //!
 //! - `outbox.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
-//! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
+//! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
@@ -26,6 +26,7 @@
 mod answers;
 pub(crate) mod chain;
 pub(crate) mod draft;
+mod edits;
 pub(crate) mod elections;
 mod events;
 mod eviction;
@@ -67,6 +68,7 @@ use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
 use draft::{Draft, Feed};
+pub use edits::{CommonProgress, fold_edits, rewrite_string};
 pub(crate) use events::EXPIRED;
 pub use events::{EventFilter, KeyEvent, KeyEvents};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};

@@ -74,6 +74,11 @@ pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIter
     note_members(store, key, Direction::Removed, members);
 }
 
+/// Counts a string whose edits could not be merged exactly with a change of a site.
+pub(super) fn note_edit_conflict(races: &mut Races, key: &[u8], site: NodeName, time: u64) {
+    races.found.add(&Sighting { kind: RaceKind::Edit, key: key_at(key), member: None, site, time });
+}
+
 /// Notes that the latest change has set a bit which was 0.
 pub(crate) fn note_bit_set(store: &mut Store, key: &[u8], at: u32) {
     note(store, key, Claim::BitSet(at));

@@ -14,6 +14,8 @@
 //! so it is not exact. A merge therefore ends with a change that is in no frame: other sites can only reach
 //! the new version through a snapshot.
 
+use std::borrow::Cow;
+
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
@@ -28,7 +30,7 @@ use crate::database::RESERVED;
 use crate::format::{SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PartsSnapshot};
-use crate::types::Change;
+use crate::types::{Change, EditLog};
 
 /// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,6 +72,9 @@ struct SnapshotChunk<'a> {
 
 /// The content unknown to format 4, with its key's index in the chunk. If any, it follows the chunk.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
+
+/// The edits of strings, each with its index in the [`ChunkExtension`]. If any, they follow that. Since format 7.
+type ChunkEdits<'a> = Vec<(usize, [Option<Cow<'a, EditLog>>; 2])>;
 
 /// The approximate size of a chunk, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -134,6 +139,11 @@ impl Store {
         if !more.is_empty() {
             bytes.encode(&more);
         }
+        let edits = more.into_iter().map(|(_, more)| more.edits).enumerate();
+        let edits: ChunkEdits<'_> = edits.filter(|(_, edits)| edits.iter().any(Option::is_some)).collect();
+        if !edits.is_empty() {
+            bytes.encode(&edits);
+        }
         (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
     }
 
@@ -167,8 +177,11 @@ impl Store {
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
         let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
-        let more: ChunkExtension<'_> =
-            if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
+        let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(damaged)?;
+        let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(damaged)?;
+        for (at, edits) in edits {
+            more.get_mut(at).ok_or(damaged)?.1.edits = edits;
+        }
         if !self.history.has_room_for(&chunk.ids) {
             return Err(damaged);
         }
@@ -271,4 +284,9 @@ impl Store {
             self.keys.free_later(save);
         }
     }
+}
+
+/// Decodes a part of a chunk that is left out if it is empty, and returns the rest. `None` if it is damaged.
+fn take_optional<'a, T: Default + Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
+    if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
 }

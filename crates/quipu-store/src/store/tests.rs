@@ -2,6 +2,7 @@
 
 mod bits;
 mod databases;
+mod edits;
 mod expiry;
 mod flushes;
 mod homes;
@@ -194,6 +195,7 @@ impl Cluster {
             9 => format!("HSET f{key} f0 {number} f{part} -{number}"),
             10 => format!("HINCRBY f{key} f{part} {number}"),
             11 => format!("PFADD f{key} m{number}"),
+            12 if part == 0 => format!("APPEND e{key} {number}"),
             12 => format!("SET e{key} {number}"),
             13 if part == 0 => format!("DEL e{key} f{key}"),
             16 => format!("ZADD e{key} {number} m{part}"),

@@ -14,6 +14,7 @@ use crate::format::OLDEST;
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
+use crate::types::string::edit::Edit;
 use crate::types::string::expiry::{FieldChange, UntimedExpiry};
 
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
@@ -144,6 +145,14 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         change: FieldChange<'a>,
     },
+    /// Edits a string, and replaces nothing. `time` orders it after the edits that the author had seen. Since
+    /// format 7.
+    Edit {
+        key: &'a Bytes,
+        time: u64,
+        #[serde(borrow)]
+        edit: Edit<&'a Bytes>,
+    },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -243,7 +252,7 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Field { .. }) {
+        if matches!(self, Self::Field { .. } | Self::Edit { .. }) {
             7
         } else if matches!(
             self,
@@ -280,7 +289,9 @@ impl Change<'_> {
         use Change::{Add, Hll, Increment, Part, Patch, Write};
         match self {
             Part { change, .. } => change.adds(),
-            Self::WriteFields { .. } | Self::Field { change: FieldChange::Write { .. }, .. } => true,
+            Self::WriteFields { .. }
+            | Self::Field { change: FieldChange::Write { .. }, .. }
+            | Self::Edit { .. } => true,
             Self::Bit { digit, .. } => *digit != Digit::Zero,
             _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
         }
@@ -376,6 +387,7 @@ impl Change<'_> {
             | Self::Field { key, .. }
             | Self::WriteFields { key, .. }
             | Self::Free { key, .. }
+            | Self::Edit { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
             Self::Home { .. }

@@ -52,7 +52,7 @@ pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
 pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
-pub(crate) use string::{Bits, Increments, PartialSums, Scalar, Text, Visible};
+pub(crate) use string::{Bits, EditLog, Increments, PartialSums, Scalar, Text, Visible};
 #[cfg(test)]
 pub(crate) use tests::Notes;
 pub(crate) use zset::SortedSet;

@@ -21,6 +21,9 @@ mod windows;
 /// The time at which all tests begin, in milliseconds.
 const BEGIN: u64 = 1_000_000;
 
+/// The last format in which `APPEND` and `SETRANGE` replace a string.
+const PATCHING: u8 = 6;
+
 /// Two sites, and the frames that each has not received yet.
 struct Sites {
     stores: [Store; 2],
@@ -211,7 +214,7 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
     ] {
         for (first, second) in [(0, 1), (1, 0)] {
             let mut sites = Sites::new();
-            sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+            sites.stores.iter_mut().for_each(|store| store.write_format(PATCHING));
             sites.call(0, &format!("SET k {long}"));
             sites.heal();
             sites.stores[second].set_time(1_000_001);
@@ -228,7 +231,7 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
 #[test]
 fn readers_see_the_previous_string_until_they_can_see_the_next() {
     let mut sites = Sites::new();
-    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+    sites.stores.iter_mut().for_each(|store| store.write_format(PATCHING));
     sites.call(0, &format!("SET k {}", "x".repeat(2000)));
     sites.heal();
     sites.call(0, "APPEND k 0");

@@ -90,7 +90,7 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
+fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
     let mut nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let long = "x".repeat(2000);
@@ -99,9 +99,6 @@ fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
     nats.stop();
     // Only the difference goes into the log, after a change that replaces the rest.
     assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
-    // Within one millisecond, the names of the sites would decide which write wins.
-    let time = sites[0].client().call("TIME");
-    sites[0].client().until("TIME", |later| later != time);
     assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
     sites[0].kill();
     nats.restart();
@@ -109,7 +106,7 @@ fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
     until_all(&[&reader], "GET k", "\"tokyo\"");
     sites[1].stop();
     sites[0].restart();
-    until_all(&[&reader], "STRLEN k", ":2005");
+    until_all(&[&reader], "GET k", "\"tokyoparis\"");
 }
 
 #[test]

@@ -29,8 +29,18 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns a cluster in which paris leads, and has committed its first entry.
     pub(super) fn new() -> Self {
+        Self::with_format(crate::FORMAT)
+    }
+
+    pub(super) fn with_format(format: u8) -> Self {
+        let site = |name| {
+            let mut store = crate::testing::old_store(name);
+            store.write_format(format);
+            store.set_time(START);
+            store
+        };
         let mut cluster = Self {
-            sites: NAMES.map(|name| store_at(name, 1, START)),
+            sites: NAMES.map(site),
             wals: Default::default(),
             leader: 0,
             draft: store_at("nobody", 1, 0),

@@ -17,8 +17,8 @@ const LARGE: usize = 4 << 10;
 /// The time for which a large key stays after its last use, in milliseconds.
 const MAX_IDLE: u64 = 10_000;
 
-/// The time after which a large key or a counter with ids is copied again, in milliseconds. A copy shares fewer
-/// blocks with each change, and only the source forgets ids.
+/// The time after which a large key, a counter with ids or an edited string is copied again, in milliseconds. A
+/// copy shares fewer blocks with each change, and only the source forgets ids and folds edits.
 const MAX_AGE: u64 = 60_000;
 
 /// The number of held keys after which a draft that is nearly empty again frees its tables.
@@ -104,7 +104,10 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
             return false;
         }
         let has_ids = || content.and_then(Content::object).and_then(Object::ids).is_some();
-        if now.saturating_sub(hold.copied) >= MAX_AGE && (has_ids() || content.is_some_and(is_large)) {
+        let has_edits = || content.and_then(Content::object).is_some_and(|it| it.scalar.is_edited());
+        if now.saturating_sub(hold.copied) >= MAX_AGE
+            && (has_ids() || has_edits() || content.is_some_and(is_large))
+        {
             hold.copied = now;
             outdated.insert(name.to_vec());
         }

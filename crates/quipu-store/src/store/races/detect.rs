@@ -4,6 +4,8 @@
 
 use std::hash::Hash;
 
+use serde_bytes::Bytes;
+
 use super::claims::{Claim, Claims, Direction, KeyHash};
 use super::expiry::LateExpiry;
 use super::tally::{RaceKind, Sighting};
@@ -16,7 +18,9 @@ use crate::store::Store;
 use crate::types::expiries::Expiry;
 use crate::types::list::ListChange;
 use crate::types::stock::is_stock;
+use crate::types::string::edit::Edit;
 use crate::types::string::expiry::FieldChange;
+use crate::types::string::field::{BitField, FieldAction};
 use crate::types::string::value::clock;
 use crate::types::string::{Digit, Rule};
 use crate::types::zset::ScoreChange;
@@ -28,6 +32,9 @@ const MAX_CHECKS: u64 = 8192;
 
 /// The cost of counting a race, in checks.
 const COST_OF_RACE: u64 = 7;
+
+/// The number of a string's latest edits that a received one is compared with.
+const COMPARED_EDITS: usize = 16;
 
 /// A class of changes with a budget of its own, so that a busy counter does not hide a race for a lock.
 #[derive(Clone, Copy)]
@@ -115,6 +122,7 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         }
         Change::Field { change: FieldChange::Write { .. }, .. } => Lane::Values,
         Change::Increment { .. }
+        | Change::Edit { .. }
         | Change::Part { change: AnyChange::SortedSet(ScoreChange::Increment { .. }), .. } => {
             Lane::Increments
         }
@@ -167,6 +175,7 @@ impl<'a> Unseen<'a> {
             Change::Field { field, change: FieldChange::Delete { .. }, .. } => self.field_removal(key, field),
             Change::Expiry { .. } | Change::Field { .. } => self.expiry(change),
             Change::Patch { time, .. } => self.string(name, key, *time, None),
+            Change::Edit { edit, .. } => self.edit(name, edit).map(|kind| (kind, None)),
             Change::Bit { at, digit: Digit::One, .. } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
             Change::Increment { at, by, .. } => self.increment(at, by),
             Change::Clear { at, .. } => match at.field {
@@ -208,7 +217,25 @@ impl<'a> Unseen<'a> {
             return Some(race);
         }
         let is_lost = own.is_some_and(|(_, own)| Some(own) != value);
-        self.claimed(key, Claim::Swapped, RaceKind::Swap).or(is_lost.then_some((RaceKind::Overwrite, None)))
+        let kind = if value.is_some() { RaceKind::Overwrite } else { RaceKind::Edit };
+        self.claimed(key, Claim::Swapped, RaceKind::Swap).or(is_lost.then_some((kind, None)))
+    }
+
+    /// Checks an edit. Both apply, but the replies lack each other, or one overwrites bytes of the other.
+    fn edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
+        let log = self.content(name)?.object()?.scalar.edits()?;
+        let mut own = log.newest().take(COMPARED_EDITS).filter(|(dot, _)| self.has(*dot));
+        let adds = |field: &BitField| matches!(field.action, FieldAction::Add(_));
+        own.find_map(|(_, own)| match (own, edit) {
+            (Edit::Append(_), Edit::Append(_)) => Some(RaceKind::Push),
+            (Edit::Append(_), _) | (_, Edit::Append(_)) => None,
+            (Edit::Field(own), Edit::Field(other)) if !own.overlaps(other) => None,
+            (Edit::Field(own), Edit::Field(other)) if adds(own) && adds(other) => Some(RaceKind::Increment),
+            _ => {
+                let (own, other) = (own.range(0), edit.range(0));
+                (own.start < other.end && other.start < own.end).then_some(RaceKind::Overwrite)
+            }
+        })
     }
 
     fn field<'c>(&mut self, name: &[u8], key: KeyHash, field: &'c [u8], value: &[u8]) -> Option<Found<'c>> {

@@ -31,11 +31,13 @@ pub enum RaceKind {
     Revive,
     /// A TTL arrived too late. Expired content stays or returns, or a write just after the expiry time is lost.
     Expiry,
+    /// Concurrent changes of parts of a string were not merged exactly.
+    Edit,
     /// Both sites deleted a key, and replied that it was there. Or one deleted a number that the other incremented.
     Delete,
     /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
     Increment,
-    /// Both sites pushed to a list, and replied with a length that lacks the other's elements.
+    /// Both sites pushed to a list or appended to a string, and replied with a length that lacks the other's elements.
     Push,
     /// The sites wrote different values, and one is lost although the other's author had not seen it.
     Overwrite,
@@ -43,13 +45,14 @@ pub enum RaceKind {
 
 impl RaceKind {
     /// All kinds, beginning with those that are most likely to do harm.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Count,
         Self::Add,
         Self::Remove,
         Self::Swap,
         Self::Revive,
         Self::Expiry,
+        Self::Edit,
         Self::Delete,
         Self::Increment,
         Self::Push,
@@ -65,6 +68,7 @@ impl RaceKind {
             Self::Swap => "swap",
             Self::Revive => "revive",
             Self::Expiry => "expiry",
+            Self::Edit => "edit",
             Self::Delete => "delete",
             Self::Increment => "increment",
             Self::Push => "push",

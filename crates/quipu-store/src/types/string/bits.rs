@@ -12,6 +12,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use super::edit::Edit;
+use super::field::BitField;
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, History, Known, Settled, Sides};
@@ -166,6 +168,11 @@ impl Bits {
         self.latest.iter().any(|dot| test(*dot))
     }
 
+    /// Returns the latest changes of each incarnation, including those of a written value that the bits contain.
+    pub(super) fn changes(&self) -> impl Iterator<Item = Dot> {
+        self.latest.iter().chain(&self.marks).copied()
+    }
+
     /// Takes the bits out if all are old.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         if self.latest.iter().all(|dot| is_old(*dot)) { std::mem::take(self) } else { Self::default() }
@@ -249,6 +256,10 @@ impl Text<'_> {
 
 impl Scalar {
     pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, settled: &Settled) {
+        let edit = Edit::Field(BitField::of_bit(at, digit == Digit::One));
+        if self.edits_mut().is_some_and(|edits| edits.edit_folded(author.dot, &edit)) {
+            return;
+        }
         let writes: SmallVec<[Dot; 1]> =
             self.writes().map(|write| write.dot).filter(|dot| is_seen(author, *dot)).collect();
         let bits = self.more.get_or_insert_default().bits.get_or_insert_default();
@@ -273,16 +284,16 @@ impl Scalar {
         }
     }
 
-    /// Returns the bit at a position and the string's byte length, if there are changed bits and no sum.
+    /// Returns the bit at a position and the string's byte length, if only changed bits lie on it.
     pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
-        let bits = self.bits().filter(|_| !self.has_sums())?;
+        let bits = self.bits().filter(|_| !self.has_sums() && !self.is_edited())?;
         let write = self.latest(history);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
-    /// Returns the string, if there are changed bits and no sum.
+    /// Returns the string, if only changed bits lie on it.
     pub(crate) fn changed_text(&self, history: &History) -> Option<Text<'_>> {
-        let bits = self.bits().filter(|_| !self.has_sums())?;
+        let bits = self.bits().filter(|_| !self.has_sums() && !self.is_edited())?;
         Some(Text::Changed(bits, self.latest(history)))
     }
 

@@ -7,9 +7,14 @@ pub(crate) mod lcs;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use serde_bytes::Bytes;
+
 use super::bits::Text;
+use super::edit::Edit;
 use super::value::LONGEST;
-use super::writes::{claim, set_string, string_text, write_part, write_string};
+use super::writes::{
+    claim, edit, merges_edits, redo_edits, set_string, string_text, write_part, write_string,
+};
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
@@ -248,21 +253,34 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    redo_edits(store, args[0]);
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if length + args[1].len() > LONGEST {
         return Err(ErrorReply::TOO_LONG);
     }
-    reply(out, write_part(store, args[0], length, args[1]))
+    if merges_edits(store) {
+        edit(store, args[0], Edit::Append(Bytes::new(args[1])));
+    } else {
+        write_part(store, args[0], length, args[1]);
+    }
+    reply(out, length + args[1].len())
 }
 
 pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let offset: usize = unsigned(args[1], "ERR offset is out of range")?;
+    redo_edits(store, args[0]);
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if args[2].is_empty() {
         return reply(out, length);
     }
-    offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(ErrorReply::TOO_LONG)?;
-    reply(out, write_part(store, args[0], offset, args[2]))
+    let end = offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(ErrorReply::TOO_LONG)?;
+    match u32::try_from(offset) {
+        Ok(from) if merges_edits(store) => {
+            edit(store, args[0], Edit::Overwrite { from, bytes: Bytes::new(args[2]) })
+        }
+        _ => write_part(store, args[0], offset, args[2]),
+    }
+    reply(out, length.max(end))
 }
 
 pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

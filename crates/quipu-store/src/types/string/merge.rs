@@ -35,20 +35,27 @@ impl Scalar {
             bits.keep_zeros(|dot| all.writes.iter().any(|write| write.dot == dot));
             all.bits = Some(Box::new(bits));
         }
+        if self.edits().is_some() || other.edits().is_some() {
+            let [ours, theirs] = [self, other].map(|scalar| scalar.edits().cloned().unwrap_or_default());
+            all.edits = Some(Box::new(ours.merged(theirs, sides)));
+        }
         Self::of(all)
     }
 
     /// Takes the content out that is old. A sum is as old as its last increment.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         let Self { write, more } = std::mem::take(self);
-        let More { writes, increments, folded, mut bits } = more.map(|more| *more).unwrap_or_default();
+        let More { writes, increments, folded, mut bits, mut edits } =
+            more.map(|more| *more).unwrap_or_default();
         let writes = write.into_iter().chain(writes);
         let (old_writes, writes) = writes.partition(|write| is_old(write.dot));
         let (old_increments, increments) = increments.into_iter().partition(|sum| is_old(sum.last));
         let (old_folded, folded) = folded.into_iter().partition(|folded| is_old(folded.last));
         let old_bits = bits.as_mut().map(|bits| Box::new(bits.split_off(is_old)));
-        *self = Self::of(More { writes, increments, folded, bits });
-        Self::of(More { writes: old_writes, increments: old_increments, folded: old_folded, bits: old_bits })
+        let old_edits = edits.as_mut().map(|edits| Box::new(edits.split_off(is_old)));
+        *self = Self::of(More { writes, increments, folded, bits, edits });
+        let (writes, increments, folded) = (old_writes, old_increments, old_folded);
+        Self::of(More { writes, increments, folded, bits: old_bits, edits: old_edits })
     }
 
     /// Adds content that was split off. Some of it may be known already.
@@ -65,6 +72,9 @@ impl Scalar {
             all.folded.extend(more.folded);
             if let Some(bits) = more.bits {
                 all.bits.get_or_insert_default().join(*bits);
+            }
+            if let Some(edits) = more.edits {
+                all.edits.get_or_insert_default().join(*edits);
             }
         }
         all.writes.sort_by_key(|write| (write.dot, note_of(write)));

@@ -21,20 +21,26 @@
 //! sum stays, even if the author had seen some of the increments. That can only happen to sites which were no
 //! members, or had lost data.
 //!
-//! *Patches.* `APPEND` and `SETRANGE` write a new value as well, but their frames have only the difference to
-//! the one that the author had read. A concurrent write may have replaced that one here. The new value is
-//! then *missing*, and readers see the previous one, until a site that has the new one writes it out. Nothing
-//! is kept for patches that may still come: a site that returns after a long time could patch any value that
-//! it passes on its way to the newest.
+//! *Edits.* Since format 7, `APPEND`, `SETRANGE` and `BITFIELD` replace nothing. They lie on top of the written
+//! value, under the increments, and all of them apply.
+//!
+//! *Patches.* Before that, and at a site without others, these commands write a new value. Their frames have
+//! only the difference to the one that the author had read. A concurrent write may have replaced that one
+//! here. The new value is then *missing*, and readers see the previous one, until a site that has the new one
+//! writes it out. Nothing is kept for patches that may still come: a site that returns after a long time could
+//! patch any value that it passes on its way to the newest.
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
-//! - `expiry.rs`: the expiries of a field.
+//! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
 pub(crate) mod commands;
+pub(crate) mod edit;
+mod edit_log;
 pub(crate) mod expiry;
+pub(crate) mod field;
 mod merge;
 pub(super) mod packed;
 mod score;
@@ -52,6 +58,7 @@ use super::expiries::RANKED;
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, mark};
+pub(crate) use edit_log::EditLog;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
@@ -75,6 +82,9 @@ struct More {
     /// Bits that `SETBIT` has changed. Snapshots contain them separately.
     #[serde(skip)]
     bits: Option<Box<Bits>>,
+    /// Snapshots contain the edits separately, too.
+    #[serde(skip)]
+    edits: Option<Box<EditLog>>,
 }
 
 /// The increments of several ended incarnations of one site.
@@ -147,7 +157,10 @@ impl Scalar {
 
     /// Returns the compact form of a counter. Returns `None` if there is more, such as a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
-        let more = self.more.as_deref().filter(|more| self.write.is_none() && more.bits.is_none());
+        let more = self
+            .more
+            .as_deref()
+            .filter(|more| self.write.is_none() && more.bits.is_none() && more.edits.is_none());
         let More { writes, increments, folded, .. } = more?;
         let is_twice =
             increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
@@ -161,7 +174,7 @@ impl Scalar {
 
     #[inline]
     pub(crate) fn is_alive(&self) -> bool {
-        let has_bits = || self.bits().is_some_and(Bits::is_alive);
+        let has_bits = || self.bits().is_some_and(Bits::is_alive) || self.is_edited();
         self.only_write().is_some() || self.has_sums() || self.present().next().is_some() || has_bits()
     }
 
@@ -179,7 +192,8 @@ impl Scalar {
     /// Returns the approximate size in a snapshot, in bytes.
     pub(crate) fn size(&self) -> usize {
         let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
-        values + PART * (self.increments().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
+        let changes = self.bits().map_or(0, Bits::size) + self.edits().map_or(0, EditLog::size);
+        values + PART * (self.increments().len() + self.folded().len()) + changes
     }
 
     pub(crate) fn has_sums(&self) -> bool {
@@ -189,6 +203,7 @@ impl Scalar {
     /// Replaces everything that the author had seen with a value.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
+        self.edits_mut().into_iter().for_each(|edits| edits.yield_to(at));
         self.insert(ScalarWrite { dot: author.dot, at, value: Value::new(value) });
     }
 
@@ -222,6 +237,7 @@ impl Scalar {
     /// Sets the value of a write, if it is missing.
     pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
+            self.edits_mut().into_iter().for_each(EditLog::rewind);
             self.insert(ScalarWrite { value: write.value.stated(value), ..write });
             self.drop_replaced();
         }
@@ -232,6 +248,7 @@ impl Scalar {
         let mut writes = self.write.iter_mut().chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
         if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
             write.value = Value::in_state(ValueState::Patched, value);
+            self.edits_mut().into_iter().for_each(EditLog::rewind);
             self.drop_replaced();
         }
     }
@@ -280,6 +297,9 @@ impl Scalar {
             bits.clear(author);
             let writes = || self.write.iter().chain(&more.writes);
             bits.keep_zeros(|dot| writes().any(|write| write.dot == dot));
+        }
+        if let Some(edits) = &mut more.edits {
+            edits.clear(author);
         }
         self.tidy();
         self.drop_replaced();
@@ -409,9 +429,9 @@ impl Scalar {
         self.present().find(|write| test(write.dot)).map(|write| (write.at, write.value.bytes()))
     }
 
-    /// Returns the write that readers see, unless they see a number.
+    /// Returns the write that readers see, unless they see a number or edits.
     pub(crate) fn base(&self, history: &History) -> Option<Dot> {
-        let latest = self.latest(history)?;
+        let latest = self.latest(history).filter(|_| !self.is_edited())?;
         matches!(self.visible_on(Some(latest)), Visible::Bytes(_)).then_some(latest.dot)
     }
 
@@ -437,6 +457,13 @@ impl Scalar {
         let increments =
             super::sorted(increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)));
         let folded = super::sorted(self.folded().iter().map(|folded| (name(folded.last), &folded.total)));
+        if self.is_edited() {
+            // Each site folds edits when it learns that they are stable.
+            return format!(
+                "{:?} {increments:?} {folded:?}",
+                self.string_on(self.latest(history)).into_bytes()
+            );
+        }
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
             return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(history)));
@@ -445,9 +472,15 @@ impl Scalar {
     }
 
     fn tidy(&mut self) {
-        let Some(More { writes, increments, folded, bits }) = self.more.as_deref_mut() else { return };
+        let Some(More { writes, increments, folded, bits, edits }) = self.more.as_deref_mut() else { return };
+        edits.take_if(|edits| edits.is_empty());
         bits.take_if(|bits| bits.is_empty());
-        if writes.is_empty() && increments.is_empty() && folded.is_empty() && bits.is_none() {
+        if writes.is_empty()
+            && increments.is_empty()
+            && folded.is_empty()
+            && bits.is_none()
+            && edits.is_none()
+        {
             self.more = None;
         }
     }
@@ -477,13 +510,7 @@ impl Scalar {
 
     /// Returns the value that readers see if `latest` is the latest write.
     fn visible_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
-        let string = match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
-            Some(bits) => match bits.on(latest) {
-                Cow::Borrowed(bytes) => Visible::Bytes(bytes),
-                Cow::Owned(bytes) => Visible::Text(bytes),
-            },
-            None => latest.map_or(Visible::Nothing, |write| Visible::Bytes(write.value.bytes())),
-        };
+        let string = self.string_on(latest);
         if !self.has_sums() {
             return string;
         }
@@ -491,10 +518,29 @@ impl Scalar {
         string.to_number().map_or(string, |base| Visible::Sum(base.plus(&sum)))
     }
 
+    /// Returns a write with the bits and the edits, but without the increments.
+    fn string_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
+        match self.edits().filter(|edits| edits.is_alive()) {
+            Some(edits) => edits.on(|| self.unedited(latest).into_bytes()).into(),
+            None => self.unedited(latest),
+        }
+    }
+
+    /// Returns a write with the bits.
+    fn unedited<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
+        match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
+            Some(bits) => bits.on(latest).into(),
+            None => latest.map_or(Visible::Nothing, |write| Visible::Bytes(write.value.bytes())),
+        }
+    }
+
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present().collect();
         writes.sort_by_key(|write| std::cmp::Reverse(write.rank(history)));
+        if self.is_edited() {
+            writes.truncate(1);
+        }
         let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
         latest.into_iter().map(|write| self.visible_on(write)).collect()
     }
@@ -516,6 +562,7 @@ impl Scalar {
             || self.increments().iter().any(|sum| test(sum.last))
             || self.folded().iter().any(|folded| test(folded.last))
             || self.bits().is_some_and(|bits| bits.has(test))
+            || self.edits().is_some_and(|edits| edits.has(test))
     }
 
     pub(crate) fn time_of(&self, dot: Dot) -> Option<u64> {
@@ -535,6 +582,7 @@ impl Scalar {
         more.increments.iter_mut().for_each(|sum| sum.last = name(sum.last));
         more.folded.iter_mut().for_each(|sum| sum.last = name(sum.last));
         more.bits.iter_mut().for_each(|bits| bits.rename(name));
+        more.edits.iter_mut().for_each(|edits| edits.rename(name));
     }
 
     /// Removes an incarnation's increments up to the number `last`, with this sum.
@@ -596,7 +644,24 @@ pub(crate) enum Visible<'a> {
     Sum(Number),
 }
 
+impl<'a> From<Cow<'a, [u8]>> for Visible<'a> {
+    fn from(string: Cow<'a, [u8]>) -> Self {
+        match string {
+            Cow::Borrowed(bytes) => Self::Bytes(bytes),
+            Cow::Owned(bytes) => Self::Text(bytes),
+        }
+    }
+}
+
 impl<'a> Visible<'a> {
+    /// Returns the bytes of the value, which are none if there is no value.
+    fn into_bytes(self) -> Cow<'a, [u8]> {
+        match self {
+            Self::Text(bytes) => Cow::Owned(bytes),
+            other => other.to_bytes().unwrap_or_default(),
+        }
+    }
+
     /// Returns the bytes that `GET` replies with.
     pub(crate) fn to_bytes(&self) -> Option<Cow<'a, [u8]>> {
         match self {

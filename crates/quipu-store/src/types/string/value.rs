@@ -25,6 +25,14 @@ pub(crate) const GAP: usize = 1 << 20;
 /// A string that grows gets more memory than it needs: this part of its length.
 const SPARE: usize = 8;
 
+/// Extends a string with zeros until it has at least a length.
+pub(super) fn grow(string: &mut Vec<u8>, length: usize) {
+    if length > string.capacity() {
+        string.reserve_exact(length - string.len() + length / SPARE);
+    }
+    string.resize(string.len().max(length), 0);
+}
+
 /// One written value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ScalarWrite {
@@ -181,10 +189,7 @@ impl Value {
         let end = from.checked_add(bytes.len()).filter(|end| *end <= LONGEST && from <= value.len() + GAP);
         // Otherwise the bytes are damaged.
         if let Some(end) = end {
-            if end > value.capacity() {
-                value.reserve_exact(end - value.len() + end / SPARE);
-            }
-            value.resize(value.len().max(end), 0);
+            grow(&mut value, end);
             value[from..end].copy_from_slice(bytes);
         }
         Self::in_state(ValueState::Patched, value)

@@ -1,12 +1,14 @@
-//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference: a patch.
+//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference: an edit, or a patch.
 
 use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
 use super::bits::{Digit, Text, with_bit};
+use super::edit::Edit;
+use super::field::BitField;
 use super::value::GAP;
-use crate::format::{PATCHES, RANKED_EXPIRIES};
+use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
 use crate::store::{Store, borrowed};
@@ -46,13 +48,16 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
 /// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
 pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old, length): (bool, usize)) {
     let byte = (at / 8) as usize;
-    let is_counter = store.get(key).is_some_and(|content| match content {
-        Content::Object(object) => object.scalar.has_sums(),
+    // Sums and edits lie on top of the bits, and would hide this one.
+    let is_covered = store.get(key).is_some_and(|content| match content {
+        Content::Object(object) => object.scalar.has_sums() || object.scalar.is_edited(),
         _ => true,
     });
     let changes = old != is_one || byte >= length;
-    if is_counter {
-        if changes {
+    if is_covered {
+        if changes && merges_edits(store) {
+            edit(store, key, Edit::Field(BitField::of_bit(at, is_one)));
+        } else if changes {
             let string = store.string(key).ok().flatten().unwrap_or_default();
             let known = string.get(byte).copied().unwrap_or(0);
             write_part(store, key, byte, &[with_bit(known, at as usize, is_one)]);
@@ -83,8 +88,35 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Writes bytes at an offset, and returns the new length. Zeros fill a gap, and the expiry stays.
-pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) -> usize {
+/// Returns true if changes of a part of a string are edits. A site without others saves their memory.
+pub fn merges_edits(store: &Store) -> bool {
+    store.format() >= EDITS && !store.history.settled().is_all()
+}
+
+/// Applies the logged edits of a string, so that the reads of a command need no copy of it.
+pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
+    if store.keys.has_edits() {
+        store.keys.with_edits(key, &|scalar| scalar.redo_edits(&store.history));
+    }
+}
+
+/// Edits a string, or creates it. Other sites can edit it concurrently, and the expiry stays.
+pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
+    drop_expired_string(store, key);
+    store.refresh(key);
+    if store.get(key).is_some_and(|content| content.object().is_none_or(|object| object.scalar.has_sums())) {
+        // Increments lie on top of edits, so the number becomes a written value first.
+        let number = store.string(key).ok().flatten().unwrap_or_default().into_owned();
+        write_string(store, key, &number, true);
+    }
+
+    let log = store.keys.object(key).and_then(|object| object.scalar.edits());
+    let time = log.map_or(store.now(), |log| log.next_time(store.id(), store.now()));
+    store.change(&Change::Edit { key: Bytes::new(key), time, edit });
+}
+
+/// Writes bytes at an offset. Zeros fill a gap, and the expiry stays. The result replaces concurrent values.
+pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     store.refresh(key);
     // Other sites may lack the base of a patch, and could not ask a draft for the value.
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
@@ -102,14 +134,12 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
         let mut whole = before.into_owned();
         whole.resize(length, 0);
         whole[from..from + bytes.len()].copy_from_slice(bytes);
-        write_string(store, key, &whole, true);
-        return length;
+        return write_string(store, key, &whole, true);
     }
     for gap in (end..from.saturating_sub(GAP)).step_by(GAP) {
         patch(store, key, gap + GAP - 1, b"\0");
     }
     patch(store, key, from, bytes);
-    length
 }
 
 fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {

@@ -190,6 +190,11 @@ const fn explain(kind: RaceKind) -> &'static str {
             "A TTL arrived after this site had written to the key or field. Expired content has stayed or \
              returned, or a write just after the expiry time counts as expired."
         }
+        RaceKind::Edit => {
+            "Two sites changed parts of a string, and the changes were not merged exactly: a site was away for \
+             too long, or the cluster writes an older format. An APPEND, SETRANGE or BITFIELD may be lost, out \
+             of order, or back after a deletion."
+        }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
              redeems a one-time token. Or one deleted a number that another incremented: only the increment \
@@ -200,8 +205,8 @@ const fn explain(kind: RaceKind) -> &'static str {
              right. This matters if replies are IDs, or are compared with a limit."
         }
         RaceKind::Push => {
-            "Two sites pushed to the same list, and each returned length lacked the other elements. No \
-             element is lost. This matters if the length is a position, or counts finished parts."
+            "Two sites extended the same list or string, and each returned length lacked the other part. \
+             Nothing is lost. This matters if the length is a position, or counts finished parts."
         }
         RaceKind::Overwrite => {
             "Two sites wrote different values, and one replaced the other unseen. This matters if a value is \

@@ -1,4 +1,4 @@
-//! The bits of strings. `SETBIT` merges concurrent changes of bits. `BITFIELD` and `BITOP` write strings.
+//! The bits of strings. Concurrent changes by `SETBIT` and `BITFIELD` merge. `BITOP` writes a string.
 
 use std::ops::Range;
 
@@ -8,9 +8,12 @@ use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::{Store, races};
 use crate::types::Kind;
-use crate::types::string::bits::{has, with_bit};
-use crate::types::string::value::LONGEST;
-use crate::types::string::writes::{set_bit, set_string, string_text, write_part};
+use crate::types::string::bits::has;
+use crate::types::string::edit::Edit;
+use crate::types::string::field::{BitField, FieldAction, Overflow};
+use crate::types::string::writes::{
+    edit, merges_edits, redo_edits, set_bit, set_string, string_text, write_part,
+};
 
 /// Number of bytes that `BITPOS` reads at a time.
 const SEARCHED: usize = 4096;
@@ -42,6 +45,7 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let at = position(args[1])?;
     let is_one = integer(args[2]).ok().and_then(as_bit).ok_or("ERR bit is not an integer or out of range")?;
     store.require(BITS, "bitmaps")?;
+    redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
     set_bit(store, args[0], at, is_one, before);
     if is_one && !before.0 {
@@ -168,94 +172,34 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     Ok(result)
 }
 
-/// The behaviour of `BITFIELD` if a number does not fit.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Overflow {
-    Wrap,
-    Saturate,
-    Fail,
+/// Parses an operation of `BITFIELD` without its name.
+fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitField> {
+    let width_up_to = |text, max| {
+        integer(text)
+            .ok()
+            .and_then(|width| u8::try_from(width).ok())
+            .filter(|width| (1..=max).contains(width))
+    };
+    let (is_signed, width) = match args[0].split_first() {
+        Some((b'i', width)) => (true, width_up_to(width, 64)),
+        Some((b'u', width)) => (false, width_up_to(width, 63)),
+        _ => (false, None),
+    };
+    let width = width.ok_or(
+        "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
+    )?;
+    let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
+    let from = integer(text).ok().and_then(|at| u32::try_from(at.checked_mul(factor.into())?).ok());
+    let from = from.ok_or(BAD_OFFSET)?;
+    let action = match args.get(2) {
+        None => FieldAction::Get,
+        Some(value) if is(name, "set") => FieldAction::Set(integer(value)?),
+        Some(value) => FieldAction::Add(integer(value)?),
+    };
+    Ok(BitField { action, overflow, is_signed, from, width })
 }
 
-#[derive(Clone, Copy)]
-enum Action {
-    Get,
-    Set(i64),
-    Add(i64),
-}
-
-/// An operation of `BITFIELD` on one number.
-struct Field {
-    action: Action,
-    overflow: Overflow,
-    is_signed: bool,
-    /// The number's bits.
-    bits: Range<usize>,
-}
-
-impl Field {
-    /// Parses an operation without its name.
-    fn parse(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<Self> {
-        let (is_signed, width) = match args[0].split_first() {
-            Some((b'i', width)) => (true, integer(width).ok().filter(|width| (1..=64).contains(width))),
-            Some((b'u', width)) => (false, integer(width).ok().filter(|width| (1..=63).contains(width))),
-            _ => (false, None),
-        };
-        let width = width.ok_or("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")?;
-        let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
-        let from = integer(text).ok().and_then(|at| usize::try_from(at.checked_mul(factor)?).ok());
-        let from = from.filter(|from| from / 8 < LONGEST).ok_or(BAD_OFFSET)?;
-        let action = match args.get(2) {
-            None => Action::Get,
-            Some(value) if is(name, "set") => Action::Set(integer(value)?),
-            Some(value) => Action::Add(integer(value)?),
-        };
-        Ok(Self { action, overflow, is_signed, bits: from..from + usize::try_from(width).unwrap_or(0) })
-    }
-
-    /// Returns the numbers that fit.
-    fn fitting(&self) -> (i128, i128) {
-        let size = 1_i128 << self.bits.len();
-        if self.is_signed { (-size / 2, size / 2 - 1) } else { (0, size - 1) }
-    }
-
-    /// Returns the number in a part of the string that begins with the byte `from`. All later bits are 0.
-    fn read(&self, part: &[u8], from: usize) -> i128 {
-        let bits = self.bits.clone().map(|at| at - 8 * from);
-        let bit = |at: usize| part.get(at / 8).map_or(0, |byte| byte >> (7 - at % 8) & 1);
-        let number = bits.fold(0_i128, |number, at| number << 1 | i128::from(bit(at)));
-        if self.is_signed && number > self.fitting().1 { number - (1 << self.bits.len()) } else { number }
-    }
-
-    fn write(&self, part: &mut [u8], from: usize, number: i128) {
-        for (place, at) in self.bits.clone().rev().map(|at| at - 8 * from).enumerate() {
-            part[at / 8] = with_bit(part[at / 8], at, number >> place & 1 == 1);
-        }
-    }
-
-    /// Does the operation, and returns its reply.
-    fn run(&self, part: &mut [u8], from: usize) -> Option<i64> {
-        let old = self.read(part, from);
-        let wanted = match self.action {
-            Action::Get => return i64::try_from(old).ok(),
-            Action::Set(value) if self.is_signed => value.into(),
-            // Redis reads a negative number as a large one.
-            Action::Set(value) => value.cast_unsigned().into(),
-            Action::Add(by) => old + i128::from(by),
-        };
-        let (least, max) = self.fitting();
-        let new = match self.overflow {
-            _ if (least..=max).contains(&wanted) => wanted,
-            Overflow::Wrap => wanted,
-            Overflow::Saturate => wanted.clamp(least, max),
-            Overflow::Fail => return None,
-        };
-        self.write(part, from, new);
-        let shown = if matches!(self.action, Action::Set(_)) { old } else { self.read(part, from) };
-        i64::try_from(shown).ok()
-    }
-}
-
-fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
+fn fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
     let mut fields = Vec::new();
     let mut overflow = Overflow::Wrap;
     while let Some((name, rest)) = args.split_first() {
@@ -270,7 +214,7 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
             }
             _ => return Err(ErrorReply::SYNTAX),
         };
-        fields.push(Field::parse(name, &rest[..used], overflow)?);
+        fields.push(parse_field(name, &rest[..used], overflow)?);
         args = &rest[used..];
     }
     Ok(fields)
@@ -278,38 +222,61 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
 
 pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = fields(&args[1..])?;
+    redo_edits(store, args[0]);
     string_text(store, args[0])?;
+    if merges_edits(store) {
+        let replies: Result<Vec<_>> = fields.iter().map(|field| edit_field(store, args[0], *field)).collect();
+        return reply(out, replies?);
+    }
+
     let mut replies = vec![None; fields.len()];
     let mut order: Vec<_> = fields.iter().enumerate().collect();
-    order.sort_by_key(|(_, field)| field.bits.start);
-    for near in order.chunk_by_mut(|(_, one), (_, next)| next.bits.start / 8 - one.bits.start / 8 <= MAX_GAP)
-    {
+    order.sort_by_key(|(_, field)| field.from);
+    for near in order.chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP) {
         near.sort_by_key(|(index, _)| *index);
         run_fields(store, args[0], near, &mut replies)?;
     }
     reply(out, replies)
 }
 
+/// Runs one operation as an edit, and returns its reply.
+fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i64>> {
+    let string = string_text(store, key)?.unwrap_or_default();
+    let bytes = field.bytes();
+    let grows = field.action != FieldAction::Get && bytes.end > string.len();
+    let mut part = string.get(bytes.clone()).into_owned();
+    part.resize(bytes.len(), 0);
+
+    let before = part.clone();
+    let result = field.run(&mut part);
+    if part != before || grows {
+        // The string grows even if the number did not fit. The client knows that its operation had no effect.
+        let action = if result.is_some() { field.action } else { FieldAction::Add(0) };
+        edit(store, key, Edit::Field(BitField { action, ..field }));
+    }
+    Ok(result)
+}
+
 /// Runs operations on numbers that are near each other. Each comes with the index of its reply.
 fn run_fields(
     store: &mut Store,
     key: &[u8],
-    near: &[(usize, &Field)],
+    near: &[(usize, &BitField)],
     replies: &mut [Option<i64>],
 ) -> Result {
     let fields = || near.iter().map(|(_, field)| *field);
-    let is_written = |field: &&Field| !matches!(field.action, Action::Get);
-    let written = fields().filter(is_written).map(|field| field.bits.end.div_ceil(8)).max();
+    let is_written = |field: &&BitField| field.action != FieldAction::Get;
+    let written = fields().filter(is_written).map(|field| field.bytes().end).max();
     // The part of the string with all numbers that are written, or not behind its end.
-    let from = fields().map(|field| field.bits.start / 8).min().unwrap_or(0);
-    let read = fields().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
+    let from = fields().map(|field| field.bytes().start).min().unwrap_or(0);
+    let read = fields().map(|field| field.bytes().end).max().unwrap_or(0);
     let string = string_text(store, key)?.unwrap_or_default();
     let length = string.len();
     let mut part = string.get(from..read).into_owned();
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
     let before = part.clone();
     for (index, field) in near {
-        replies[*index] = field.run(&mut part, from);
+        replies[*index] = field.run(part.get_mut(field.bytes().start - from..).unwrap_or_default());
     }
     let differs = |at: &usize| part[*at] != before[*at];
     let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
@@ -322,7 +289,7 @@ fn run_fields(
 }
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    if fields(&args[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
+    if fields(&args[1..])?.iter().any(|field| field.action != FieldAction::Get) {
         return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
     bitfield(store, args, out)

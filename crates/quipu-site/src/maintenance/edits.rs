@@ -1,0 +1,54 @@
+//! Edited strings: the progress up to which their edits are folded, and the end of their conflicts.
+
+use quipu_crdt::NodeName;
+use quipu_store::{ChainReport, CommonProgress, Store, fold_edits, rewrite_string};
+use serde_bytes::Bytes;
+
+use crate::protocol::{MAX_CLOCK_SKEW, Message, SteadyTime};
+use crate::replica::Cx;
+use crate::replication::{Peer, Peers};
+
+/// Maximum number of strings that are written anew at a time. They can be long.
+const MAX_REWRITTEN: usize = 100;
+
+/// Time between two requests of a read replica for the same strings, in milliseconds.
+const ASK_EVERY: u64 = 1000;
+
+/// Folds the edits that no member can still precede, and writes the strings anew on which sites may differ.
+pub(super) fn fold(others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+    if !cx.store.keys.has_edits() || cx.replica.is_loading() || cx.replica.clock().is_unverified() {
+        return;
+    }
+    let linked: Vec<_> = peers.linked_names().collect();
+    let members = progress(&[others, &linked].concat(), peers, cx.store);
+    let present = progress(&linked, peers, cx.store);
+
+    for (key, _) in fold_edits(cx.store, others, &members, &present).into_iter().take(MAX_REWRITTEN) {
+        rewrite_string(cx.store, &key);
+    }
+}
+
+/// Folds edits at a read replica. It gets no heartbeats, so it takes old edits for known everywhere. It cannot
+/// write, so it asks a member to end its conflicts. `asked` is the time of its last requests.
+pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &mut Cx<'_>) {
+    if !cx.store.keys.has_edits() || cx.replica.is_loading() {
+        return;
+    }
+    let old =
+        CommonProgress { version: cx.store.version(), time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW) };
+    let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old);
+
+    if cx.now.steady.since(*asked) >= ASK_EVERY {
+        *asked = cx.now.steady;
+        for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
+            let member = if members.contains(&site) { Some(site) } else { members.first().copied() };
+            member.into_iter().for_each(|member| cx.send(member, &Message::MissingValue(Bytes::new(&key))));
+        }
+    }
+}
+
+fn progress(sites: &[NodeName], peers: &Peers, store: &Store) -> CommonProgress {
+    let clocks = sites.iter().map(|name| peers.get(*name).map_or(0, Peer::time));
+    let time = clocks.chain(ChainReport::of(store).map(|report| report.time)).fold(store.now(), u64::min);
+    CommonProgress { version: peers.known_by_all(sites, store), time }
+}

@@ -1,0 +1,118 @@
+//! The strings with logged edits, and the limit on their memory.
+
+use std::collections::BTreeMap;
+
+use super::Keyspace;
+use super::object::Object;
+use crate::causal::{Dot, History};
+use crate::types::{EditLog, Scalar};
+
+/// Maximum memory of all logged edits, in bytes. Beyond it, a string folds each of its edits at once.
+const MAX_BACKLOG: usize = 64 << 20;
+
+/// Maximum number of strings that are examined at a time.
+const EXAMINED: usize = 10_000;
+
+/// The cells of the strings that have logged edits or conflicts.
+#[derive(Default)]
+pub(super) struct EditedStrings {
+    /// True for each cell whose conflict was reported.
+    cells: BTreeMap<u32, bool>,
+    /// The sum of their [backlogs](EditLog::backlog).
+    backlog: usize,
+    /// The next cell to examine.
+    next: u32,
+}
+
+/// A visible string that may differ from that of other sites.
+pub(crate) struct EditConflict {
+    pub(crate) key: Vec<u8>,
+    /// The changes that are involved, and the latest edits.
+    pub(crate) changes: Vec<Dot>,
+    /// True if the conflict was not listed before.
+    pub(crate) is_new: bool,
+}
+
+impl EditedStrings {
+    /// Notes the backlog of a key before and after a change.
+    #[inline]
+    pub(super) fn update(&mut self, cell: u32, before: usize, after: usize) {
+        if before != after {
+            self.backlog = self.backlog + after - before;
+            if after == 0 {
+                self.cells.remove(&cell);
+            } else {
+                self.cells.entry(cell).or_default();
+            }
+        }
+    }
+}
+
+impl Keyspace {
+    /// Returns true if some strings have logged edits or conflicts.
+    pub fn has_edits(&self) -> bool {
+        !self.edited.cells.is_empty()
+    }
+
+    /// Returns true if the logged edits take half of the memory that they may take.
+    pub(crate) const fn has_many_edits(&self) -> bool {
+        self.edited.backlog > MAX_BACKLOG / 2
+    }
+
+    /// Folds the stable edits of some strings, and returns the conflicts among these strings.
+    pub(crate) fn fold_edits(
+        &mut self,
+        is_stable: &dyn Fn(Dot) -> bool,
+        history: &History,
+    ) -> Vec<EditConflict> {
+        let next = self.edited.cells.range(self.edited.next..).take(EXAMINED);
+        let cells: Vec<u32> = next.map(|(cell, _)| *cell).collect();
+        self.edited.next = cells.last().filter(|_| cells.len() == EXAMINED).map_or(0, |last| last + 1);
+
+        let mut conflicts = Vec::new();
+        for cell in cells {
+            self.change(cell, &mut |object| object.scalar.fold_edits(is_stable, history));
+            let conflict = self.conflict_at(cell);
+            if let Some(is_reported) = self.edited.cells.get_mut(&cell) {
+                let is_new = !std::mem::replace(is_reported, conflict.is_some());
+                conflicts.extend(conflict.map(|(key, changes)| EditConflict { key, changes, is_new }));
+            }
+        }
+        conflicts
+    }
+
+    /// Folds all edits of the string at a cell if the logs take too much memory. `last` is being applied.
+    pub(super) fn limit_edits(&mut self, cell: u32, last: Dot, history: &History) {
+        if self.edited.backlog > MAX_BACKLOG {
+            // A snapshot can have edits that are not known yet, and that a replay may remove first.
+            let is_known = |dot: Dot| {
+                dot.number() <= history.known(dot.incarnation())
+                    || dot.incarnation() == last.incarnation() && dot <= last
+            };
+            self.change(cell, &mut |object| object.scalar.fold_edits(&is_known, history));
+        }
+    }
+
+    /// Changes the string under a key without a [`Change`](crate::types::Change), if it has edits.
+    pub(crate) fn with_edits(&mut self, key: &[u8], change: &dyn Fn(&mut Scalar)) {
+        let has_edits = |cell: &u32| self.at(*cell).and_then(|(_, it)| it.object()?.scalar.edits()).is_some();
+        if let Some(cell) = self.find(key).filter(has_edits) {
+            self.change(cell, &mut |object| change(&mut object.scalar));
+        }
+    }
+
+    fn conflict_at(&self, cell: u32) -> Option<(Vec<u8>, Vec<Dot>)> {
+        let (key, content) = self.at(cell).filter(|(_, content)| content.expiry() > self.now)?;
+        let log = content.object()?.scalar.edits().filter(|log| !log.conflicts().is_empty())?;
+        Some((key.to_vec(), [log.conflicts(), log.latest()].concat()))
+    }
+}
+
+impl Object {
+    /// Returns the memory of the logged edits, in bytes.
+    #[inline]
+    pub(super) fn edit_backlog(&self) -> usize {
+        let backlog = |scalar: &Scalar| scalar.edits().map_or(0, EditLog::backlog);
+        backlog(&self.scalar) + self.expired.as_ref().map_or(0, |expired| backlog(&expired.content.scalar))
+    }
+}

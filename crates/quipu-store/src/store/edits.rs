@@ -1,0 +1,83 @@
+//! The maintenance of edited strings: folding their edits, and ending conflicts.
+
+use quipu_crdt::{NodeName, VersionVector};
+use serde_bytes::Bytes;
+
+use super::Store;
+use super::races::note_edit_conflict;
+use super::sums::borrowed;
+use crate::causal::{Dot, History, interval};
+use crate::keyspace::EditConflict;
+use crate::types::{Change, Scalar, Target};
+
+/// The progress that a group of sites has in common.
+#[derive(Clone, Debug, Default)]
+pub struct CommonProgress {
+    /// The changes that all of them have. This store must have everything that they had by then.
+    pub version: VersionVector,
+    /// The time that their clocks had reached by then. None of them can still set an earlier expiry.
+    pub time: u64,
+}
+
+impl CommonProgress {
+    fn has(&self, dot: Dot, history: &History) -> bool {
+        dot.number() <= self.version.of(history.id(dot.incarnation()))
+            && history.time(dot) < interval(self.time)
+    }
+}
+
+/// Folds the edits of some strings. `all` is the progress of all `others`, the members, and `present` that of the
+/// linked ones. The latter counts once the edits take much memory.
+///
+/// Returns the strings that may differ between sites, and whose changes all present sites have. Each comes with a
+/// site that has changed it. One member must [write them anew](rewrite_string).
+pub fn fold_edits(
+    store: &mut Store,
+    others: &[NodeName],
+    all: &CommonProgress,
+    present: &CommonProgress,
+) -> Vec<(Vec<u8>, NodeName)> {
+    let (history, now) = (&store.history, store.now);
+    let (chain, ended) = (store.homes.awaited_chain(now), store.homes.ended_chain(now));
+    let members: Vec<_> = others.iter().copied().chain(chain.map(|chain| chain.node)).chain(ended).collect();
+    let others_may_return = history.others_may_return(store.me, &members, now);
+    let has_many = store.keys.has_many_edits();
+
+    let is_in_chain = |dot| chain.is_none_or(|chain| history.has_seen(chain, dot));
+    let is_at_present = |dot| present.has(dot, history) && is_in_chain(dot);
+    let is_stable = |dot| {
+        history.settled().has(dot)
+            || !others_may_return && all.has(dot, history) && is_in_chain(dot)
+            || has_many && is_at_present(dot)
+    };
+    let conflicts = store.keys.fold_edits(&is_stable, history);
+
+    let mut quiet = Vec::new();
+    for EditConflict { key, changes, is_new } in conflicts {
+        let mut sites = changes.iter().map(|dot| history.id(dot.incarnation()).node);
+        let me = history.id(store.me).node;
+        let site = sites.find(|site| *site != me).unwrap_or(me);
+        if is_new {
+            note_edit_conflict(&mut store.races, &key, site, now);
+        }
+        // Two sites that wait for this write the same edits, so it does not matter which write wins.
+        if changes.iter().all(|dot| is_at_present(*dot)) {
+            quiet.push((key, site));
+        }
+    }
+    quiet
+}
+
+/// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.
+pub fn rewrite_string(store: &mut Store, key: &[u8]) {
+    match store.string(key).map(|string| string.map(std::borrow::Cow::into_owned)) {
+        Ok(Some(value)) => {
+            store.refresh(key);
+            let increments = store.increments_under(key);
+            let (at, value, seen) = (Target::key(key), Bytes::new(&value), borrowed(&increments));
+            store.make(&Change::Write { at, time: 0, value, keeps_expiry: true, seen });
+        }
+        Ok(None) => store.clear(key),
+        Err(_) => store.keys.with_edits(key, &Scalar::drop_conflicts),
+    }
+}

@@ -1,0 +1,241 @@
+//! Edits of strings. Random executions of three sites are compared with one store that runs the commands in order.
+
+use quipu_crdt::{Dot as WireDot, Lattice};
+
+use super::*;
+use crate::RaceKind;
+use crate::testing::{call, receive_all};
+
+const NAMES: [&str; 3] = ["oslo", "paris", "tokyo"];
+
+/// A command that has changed the key.
+struct Command {
+    line: String,
+    /// The time that orders it, its site, and the number of its change.
+    rank: (u64, usize, u64),
+    seen: VersionVector,
+}
+
+struct Editors {
+    stores: [Store; 3],
+    frames: Vec<Frame>,
+    commands: Vec<Command>,
+    rng: fastrand::Rng,
+}
+
+impl Command {
+    fn is_edit(&self) -> bool {
+        !self.line.starts_with("SET ") && !self.line.starts_with("DEL ")
+    }
+
+    fn is_in(&self, version: &VersionVector) -> bool {
+        version.of(id(NAMES[self.rank.1], 1)) >= self.rank.2
+    }
+}
+
+impl Editors {
+    fn new(seed: u64) -> Self {
+        let stores = NAMES.map(|name| store_at(name, 1, 10_000));
+        Self { stores, frames: Vec::new(), commands: Vec::new(), rng: fastrand::Rng::with_seed(seed) }
+    }
+
+    fn random_line(&mut self) -> String {
+        let [at, number] = [self.rng.u8(..4), self.rng.u8(1..200)];
+        let overflow = ["WRAP", "SAT"][self.rng.usize(..2)];
+        match self.rng.u8(..12) {
+            0 => "DEL k".to_owned(),
+            1 => format!("SET k v{number}"),
+            2..5 => format!("APPEND k +{number}"),
+            5 | 6 => format!("SETRANGE k {at} <{number}>"),
+            7 => format!("BITFIELD k SET u8 {} {number}", 5 * at),
+            _ => format!("BITFIELD k OVERFLOW {overflow} INCRBY i9 {} {}", 5 * at, i32::from(number) - 90),
+        }
+    }
+
+    fn run(&mut self, site: usize, line: String) {
+        let store = &mut self.stores[site];
+        store.set_time(store.now() + self.rng.u64(..3) * 150);
+        let (seen, now, before) = (store.version(), store.now(), store.last_number());
+        say(store, &line);
+        self.frames.extend(store.take_frames());
+        let number = store.last_number();
+
+        let mut command = Command { line, rank: (now, site, number), seen };
+        let edits = self.alive(&command.seen).into_iter().filter(|other| other.is_edit());
+        if let Some((time, by, _)) = edits.map(|other| other.rank).max().filter(|_| command.is_edit()) {
+            command.rank.0 = now.max(time + u64::from(by != site));
+        }
+        self.commands.extend((number > before).then_some(command));
+    }
+
+    fn deliver(&mut self, site: usize) {
+        let some: Vec<_> = self.frames.iter().filter(|_| self.rng.u8(..8) > 0).cloned().collect();
+        receive_all(&mut self.stores[site], &some);
+    }
+
+    fn heal(&mut self) {
+        self.frames.extend(self.stores.iter_mut().flat_map(frames_of));
+        self.stores.iter_mut().for_each(|store| receive_all(store, &self.frames));
+    }
+
+    /// Lets a site hear the heartbeats of all, with the frames before them, and fold what is stable.
+    fn fold_stable(&mut self, site: usize) {
+        let versions = self.stores.each_ref().map(Store::version);
+        let mut all = CommonProgress { time: u64::MAX, ..CommonProgress::default() };
+        for name in NAMES {
+            let common = versions.iter().map(|version| version.of(id(name, 1))).min().unwrap();
+            if let Ok(number) = common.try_into() {
+                all.version.join(&VersionVector::up_to(WireDot::new(id(name, 1), number)));
+            }
+        }
+        receive_all(&mut self.stores[site], &self.frames);
+        assert_eq!(fold(&mut self.stores[site], &all), Vec::<Vec<u8>>::new());
+    }
+
+    /// Returns the commands of a version that no removal in it had seen, in their order.
+    fn alive(&self, version: &VersionVector) -> Vec<&Command> {
+        let known = || self.commands.iter().filter(|command| command.is_in(version));
+        let is_removed = |command: &Command| known().any(|by| !by.is_edit() && command.is_in(&by.seen));
+        let mut alive: Vec<_> = known().filter(|command| !is_removed(command)).collect();
+        alive.sort_by_key(|command| (command.is_edit(), command.rank));
+        alive
+    }
+
+    #[track_caller]
+    fn check(&self, store: &mut Store, version: &VersionVector, seed: u64) {
+        let mut model = old_store("model");
+        let alive = self.alive(version).into_iter().filter(|command| command.line != "DEL k");
+        let lines: Vec<_> = alive.map(|command| &command.line).collect();
+        lines.iter().for_each(|line| _ = say(&mut model, line));
+        assert_eq!(say(store, "GET k"), say(&mut model, "GET k"), "seed {seed}: {lines:?}");
+    }
+}
+
+/// Folds edits, and returns the keys that must be written anew.
+fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
+    let others = NAMES.map(NodeName::new);
+    fold_edits(store, &others, progress, progress).into_iter().map(|(key, _)| key).collect()
+}
+
+fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
+    fold(store, &CommonProgress { version: store.version(), time: u64::MAX })
+}
+
+#[test]
+fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
+    for seed in 0..400 {
+        let mut sites = Editors::new(seed);
+        for _ in 0..sites.rng.usize(5..40) {
+            let site = sites.rng.usize(..3);
+            match sites.rng.u8(..10) {
+                0..3 => sites.deliver(site),
+                3 | 4 => sites.fold_stable(site),
+                _ => {
+                    let line = sites.random_line();
+                    sites.run(site, line);
+                }
+            }
+            let version = sites.stores[site].version();
+            sites.check(&mut restored(&sites.stores[site], "copy", 1), &version, seed);
+        }
+
+        let mut merged = restored(&sites.stores[0], "copy", 1);
+        merged.merge(sites.stores[1].snapshot()).unwrap();
+        let version = merged.version();
+        sites.check(&mut merged, &version, seed);
+
+        sites.heal();
+        (0..3).for_each(|site| sites.fold_stable(site));
+        assert!(sites.stores.iter().all(|store| !store.keys.has_edits()), "seed {seed}");
+        let version = sites.stores[0].version();
+        (0..3).for_each(|site| sites.check(&mut restored(&sites.stores[site], "copy", 1), &version, seed));
+    }
+}
+
+#[test]
+fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
+    for seed in 0..300 {
+        let mut sites = Editors::new(seed);
+        let mut copy = Store::restore(id("copy", 1), 7, &sites.stores[0].snapshot_head()).unwrap();
+        for step in 0..20 {
+            let (site, line) = (sites.rng.usize(..3), sites.random_line());
+            sites.run(site, line);
+            sites.deliver(step % 3);
+            sites.fold_stable(0);
+        }
+        sites.stores[0].chunks(1000).for_each(|chunk| copy.add_chunk(&chunk).unwrap());
+
+        receive_all(&mut copy, &sites.frames);
+
+        sites.check(&mut copy, &sites.stores[0].version(), seed);
+        assert_eq!(fold_all(&mut copy), Vec::<Vec<u8>>::new(), "seed {seed}");
+    }
+}
+
+#[test]
+fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
+    let mut reported = 0;
+    for seed in 0..400 {
+        let mut sites = Editors::new(seed);
+        let mut increments = 0;
+        for _ in 0..sites.rng.usize(5..40) {
+            let site = sites.rng.usize(..3);
+            match sites.rng.u8(..10) {
+                0..3 => sites.deliver(site),
+                3 | 4 => _ = fold_all(&mut sites.stores[site]),
+                5 | 6 => {
+                    increments += 1;
+                    sites.run(site, "BITFIELD n INCRBY u8 3 1".to_owned());
+                    sites.commands.pop();
+                }
+                _ => {
+                    let line = sites.random_line();
+                    sites.run(site, line);
+                }
+            }
+        }
+
+        sites.heal();
+        for store in &mut sites.stores {
+            fold_all(store).iter().for_each(|key| rewrite_string(store, key));
+            reported += store.races.found.total(RaceKind::Edit);
+        }
+        sites.heal();
+
+        let shown =
+            sites.stores.each_mut().map(|store| (say(store, "GET k"), say(store, "BITFIELD n GET u8 3")));
+        let wanted = (shown[0].0.clone(), Reply::Array(vec![Reply::Integer(increments)]));
+        assert!(shown.iter().all(|shown| *shown == wanted), "seed {seed}: {shown:?}");
+        assert!(sites.stores.iter_mut().all(|store| fold_all(store).is_empty()), "seed {seed}");
+    }
+    assert!(reported > 100, "{reported}");
+}
+
+#[test]
+fn the_logged_edits_have_a_limit() {
+    let mut paris = store("paris", 1);
+    let part = vec![b'x'; 1 << 20];
+    for _ in 0..100 {
+        call(&mut paris, &[b"SETRANGE", b"k", b"0", &part]);
+        paris.take_frames().for_each(drop);
+        assert!(paris.get(b"k").unwrap().object().unwrap().scalar.size() < 70 << 20);
+    }
+}
+
+#[test]
+fn a_site_that_has_applied_an_edit_lacks_no_value() {
+    let [mut paris, mut tokyo] = pair();
+    call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
+    pass(&mut paris, &mut tokyo);
+    say(&mut paris, "APPEND k paris");
+    say(&mut tokyo, "APPEND k tokyo");
+
+    let frames = frames_of(&mut tokyo);
+    pass(&mut paris, &mut tokyo);
+    apply(&mut paris, &frames);
+
+    assert!(frames[0].bytes.len() < 100);
+    for store in [&mut paris, &mut tokyo] {
+        assert_eq!((say(store, "GETRANGE k 1999 -1"), store.missing()), (bulk("xparistokyo"), Vec::new()));
+    }
+}

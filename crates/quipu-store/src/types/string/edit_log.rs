@@ -1,0 +1,439 @@
+//! The edits of a string, which lie on top of its written value and its bits. Since format 7.
+//!
+//! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of all
+//! edits which its author had seen. The result is therefore that of one Redis, and no edit replaces another.
+//! A removal takes the edits that its author had seen, and the others apply to what is left.
+//!
+//! An edit that arrives out of order undoes the later ones. These are redone on demand, so that a batch of old
+//! edits does not cost quadratic time.
+//!
+//! *Folding.* Once no concurrent change can arrive, the oldest edits become part of the value, and leave the
+//! log. A store also folds to limit its memory. A concurrent change may then arrive after all, and is a
+//! *conflict*: an edit still applies, but not in its place, and a removal cannot take a part of the folded
+//! value. Sites can then differ, until one of them writes the whole string.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Serialize};
+use serde_bytes::{ByteBuf, Bytes};
+
+use super::edit::{Edit, Undo};
+use super::{Bits, Scalar, is_seen, mark};
+use crate::causal::{Author, Dot, History, Known, Sides};
+
+/// Maximum number of edits that are redone at once after one that has arrived out of order.
+const MAX_REDONE: usize = 64;
+
+/// Estimated memory of a logged edit without its bytes.
+const LOGGED: usize = size_of::<LoggedEdit>() + 16;
+
+/// The place of an edit in the order of all: its time, its author, and its number there.
+type EditRank = (u64, ReplicaId, u64);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LoggedEdit {
+    dot: Dot,
+    time: u64,
+    author: ReplicaId,
+    edit: Edit<ByteBuf>,
+    /// Meaningful while the edit is applied.
+    undo: Undo,
+}
+
+/// The changes that have made the beginning state of a log's text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct FoldedEdits {
+    /// The latest folded change of each incarnation, including writes and bits.
+    marks: Vec<Dot>,
+    /// The highest rank of a folded edit, and that edit.
+    last: EditRank,
+    last_dot: Dot,
+    /// The number of all changes that the store knew at the latest fold.
+    known: u64,
+}
+
+/// The edits of a string.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EditLog {
+    /// The string with the applied edits. `None` until it is built from the written value.
+    text: Option<ByteBuf>,
+    /// If there are folded edits, the text does not depend on a written value.
+    folded: Option<FoldedEdits>,
+    /// The edits in their order: those that the text has, and then the others.
+    applied: VecDeque<LoggedEdit>,
+    undone: VecDeque<LoggedEdit>,
+    /// The estimated memory of both lists, in bytes.
+    bytes: usize,
+    /// The latest edit of each incarnation, folded or not.
+    latest: Vec<Dot>,
+    /// The changes involved in conflicts. A removal that has seen all of them ends the conflicts.
+    conflicts: Vec<Dot>,
+    /// True while a restored store applies a change again that the folded value reflects.
+    #[serde(skip)]
+    is_replaying: bool,
+}
+
+impl LoggedEdit {
+    const fn rank(&self) -> EditRank {
+        (self.time, self.author, self.dot.number())
+    }
+
+    /// Returns the estimated memory. The replaced bytes are at most as many as the new ones.
+    fn size(&self) -> usize {
+        LOGGED + 2 * self.edit.range(0).len()
+    }
+}
+
+/// Reads.
+impl EditLog {
+    /// Returns true if there is a string, even without a written value.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.folded.is_some() || self.logged().next().is_some()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_alive() && self.conflicts.is_empty()
+    }
+
+    /// Returns the memory that folding would free, in bytes. It is not 0 while there is a conflict.
+    pub(crate) fn backlog(&self) -> usize {
+        let copy = self.text.as_ref().filter(|_| self.folded.is_none()).map_or(0, |text| text.len());
+        self.bytes + copy + size_of_val(&self.conflicts[..])
+    }
+
+    /// Returns the approximate size in a snapshot.
+    pub(super) fn size(&self) -> usize {
+        self.bytes + self.text.as_ref().map_or(0, |text| text.len())
+    }
+
+    /// Returns the changes that are involved in conflicts.
+    pub(crate) fn conflicts(&self) -> &[Dot] {
+        &self.conflicts
+    }
+
+    /// Returns the latest edit of each incarnation.
+    pub(crate) fn latest(&self) -> &[Dot] {
+        &self.latest
+    }
+
+    /// Returns the logged edits with their dots, the last first.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = (Dot, &Edit<ByteBuf>)> {
+        self.logged().rev().map(|logged| (logged.dot, &logged.edit))
+    }
+
+    /// Returns the time of an author's next edit, which must follow all known ones.
+    pub(crate) fn next_time(&self, author: ReplicaId, now: u64) -> u64 {
+        let logged = self.logged().next_back().map(LoggedEdit::rank);
+        let last = logged.max(self.folded.as_ref().map(|folded| folded.last));
+        last.map_or(now, |(time, by, _)| time.saturating_add((by != author).into()).max(now))
+    }
+
+    /// Returns the edited string. `base` returns the string without edits.
+    pub(super) fn on<'a>(&'a self, base: impl FnOnce() -> Cow<'a, [u8]>) -> Cow<'a, [u8]> {
+        let mut text = self.text.as_ref().map_or_else(base, |text| Cow::Borrowed(&text[..]));
+        self.undone.iter().for_each(|logged| _ = logged.edit.apply(text.to_mut()));
+        text
+    }
+
+    /// Returns true if `test` is true for one of the changes that made the content.
+    pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.marks().iter().copied().chain(self.logged().map(|logged| logged.dot)).any(test)
+    }
+
+    fn logged(&self) -> impl DoubleEndedIterator<Item = &LoggedEdit> {
+        self.applied.iter().chain(&self.undone)
+    }
+
+    fn marks(&self) -> &[Dot] {
+        self.folded.as_ref().map_or(&[], |folded| &folded.marks)
+    }
+}
+
+/// Changes.
+impl EditLog {
+    /// Undoes all edits. Call it before the written value or the bits change.
+    pub(super) fn rewind(&mut self) {
+        if self.folded.is_none() {
+            self.text = None;
+        }
+        self.undo_while(|_| true);
+    }
+
+    /// Removes the edits that the author had seen.
+    pub(super) fn clear(&mut self, author: &Author<'_>) {
+        self.rewind();
+        let is_seen = |dot: &Dot| is_seen(author, *dot);
+        if self.conflicts.iter().all(is_seen) {
+            self.conflicts.clear();
+        }
+        if self.marks().iter().all(is_seen) {
+            (self.text, self.folded) = (None, None);
+        }
+        self.note_conflict(author.dot);
+
+        self.undone.retain(|logged| !is_seen(&logged.dot));
+        self.recount();
+    }
+
+    /// Drops a folded value that a write had not seen, if the write is later than all of its edits.
+    pub(super) fn yield_to(&mut self, time: u64) {
+        if !self.is_replaying && self.folded.take_if(|folded| folded.last.0 < time).is_some() {
+            self.text = None;
+            self.recount();
+        }
+    }
+
+    /// Applies an edit to the folded value, for a change of the bits under it. Returns false if there is none.
+    pub(super) fn edit_folded(&mut self, dot: Dot, edit: &Edit<&Bytes>) -> bool {
+        self.rewind();
+        self.note_conflict(dot);
+        let (Some(text), Some(folded)) = (&mut self.text, &mut self.folded) else { return false };
+        if !self.is_replaying {
+            edit.apply(text);
+            mark(&mut folded.marks, dot);
+        }
+        true
+    }
+
+    /// Notes that a change contradicts the folded value, if there is one.
+    fn note_conflict(&mut self, dot: Dot) {
+        if let Some(folded) = self.folded.as_ref().filter(|_| !self.is_replaying) {
+            folded.marks.iter().chain([&dot]).for_each(|dot| mark(&mut self.conflicts, *dot));
+        }
+    }
+
+    fn insert(&mut self, new: LoggedEdit) {
+        // A snapshot already had the edit.
+        if covers(&self.latest, new.dot) {
+            return;
+        }
+        let rank = new.rank();
+        if self.folded.as_ref().is_some_and(|folded| rank < folded.last) {
+            self.note_conflict(new.dot);
+        }
+
+        mark(&mut self.latest, new.dot);
+        self.bytes += new.size();
+        self.undo_while(|logged| logged.rank() > rank);
+        self.redo_while(|logged| logged.rank() < rank);
+        self.undone.push_front(new);
+    }
+
+    fn undo_while(&mut self, test: impl Fn(&LoggedEdit) -> bool) {
+        while let Some(logged) = self.applied.pop_back_if(|logged| test(logged)) {
+            if let Some(text) = &mut self.text {
+                logged.edit.undo(text, &logged.undo);
+            }
+            self.undone.push_front(logged);
+        }
+    }
+
+    /// Applies undone edits. The text must be built.
+    fn redo_while(&mut self, test: impl Fn(&LoggedEdit) -> bool) {
+        let Some(text) = &mut self.text else { return };
+        while let Some(mut logged) = self.undone.pop_front_if(|logged| test(logged)) {
+            logged.undo = logged.edit.apply(text);
+            self.applied.push_back(logged);
+        }
+    }
+
+    /// Computes what follows from the edits and the marks.
+    fn recount(&mut self) {
+        let mut latest = self.marks().to_vec();
+        self.logged().for_each(|logged| mark(&mut latest, logged.dot));
+        self.latest = latest;
+        self.bytes = self.logged().map(LoggedEdit::size).sum();
+    }
+}
+
+/// Expiries and snapshots.
+impl EditLog {
+    /// Takes the edits out that are old. A folded value is as old as its last change.
+    pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
+        self.rewind();
+        let mut old = Self { is_replaying: self.is_replaying, ..Self::default() };
+        match self.marks().iter().copied().find(|dot| is_old(*dot)) {
+            Some(_) if self.marks().iter().all(|dot| is_old(*dot)) => {
+                (old.text, old.folded) = (self.text.take(), self.folded.take());
+                old.conflicts = std::mem::take(&mut self.conflicts);
+            }
+            Some(dot) => self.note_conflict(dot),
+            None => {}
+        }
+
+        (old.undone, self.undone) = self.undone.drain(..).partition(|logged| is_old(logged.dot));
+        old.recount();
+        self.recount();
+        old
+    }
+
+    /// Adds other edits. Some may be known already. Of two folded values, only the later one can stay.
+    pub(super) fn join(&mut self, mut other: Self) {
+        self.rewind();
+        other.rewind();
+        let last = |log: &Self| log.folded.as_ref().map(|folded| folded.last);
+        if last(self) < last(&other) {
+            std::mem::swap(self, &mut other);
+        }
+        other.conflicts.iter().for_each(|dot| mark(&mut self.conflicts, *dot));
+        if let Some(lost) = other.marks().iter().find(|dot| !covers(self.marks(), **dot)) {
+            self.note_conflict(*lost);
+        }
+
+        let mut all: Vec<_> = self.undone.drain(..).chain(other.undone).collect();
+        all.retain(|logged| !covers(self.marks(), logged.dot));
+        all.sort_by_key(LoggedEdit::rank);
+        all.dedup_by_key(|logged| logged.dot);
+        if let Some(first) = all.first().filter(|first| Some(first.rank()) < last(self)) {
+            self.note_conflict(first.dot);
+        }
+        self.undone = all.into();
+        self.recount();
+    }
+
+    /// Returns the edits that follow from the changes of both stores.
+    pub(super) fn merged(mut self, mut other: Self, sides: &Sides) -> Self {
+        let [ours, theirs] = [&self, &other].map(|log| {
+            let mut dots: Vec<Dot> = log.logged().map(|logged| logged.dot).collect();
+            dots.sort_unstable();
+            (log.marks().to_vec(), dots)
+        });
+        self.drop_removed(&theirs, &sides.theirs);
+        other.drop_removed(&ours, &sides.ours);
+        self.join(other);
+        self
+    }
+
+    /// Drops what another store knows and no longer has. It has these marks, and these sorted edits.
+    fn drop_removed(&mut self, (marks, logged): &(Vec<Dot>, Vec<Dot>), known: &Known) {
+        self.rewind();
+        let is_removed =
+            |dot: Dot| known.has(dot) && !covers(marks, dot) && logged.binary_search(&dot).is_err();
+        // The other store may have the folded write as a write, so only the last edit tells.
+        let is_known = self.marks().iter().all(|dot| known.has(*dot));
+        if is_known && self.folded.as_ref().is_some_and(|folded| is_removed(folded.last_dot)) {
+            (self.text, self.folded) = (None, None);
+        }
+        self.undone.retain(|logged| !is_removed(logged.dot));
+    }
+
+    pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
+        let marks =
+            self.folded.iter_mut().flat_map(|folded| folded.marks.iter_mut().chain([&mut folded.last_dot]));
+        let logged = self.applied.iter_mut().chain(&mut self.undone).map(|logged| &mut logged.dot);
+        marks.chain(logged).chain(&mut self.conflicts).for_each(|dot| *dot = name(*dot));
+        self.recount();
+    }
+}
+
+impl Scalar {
+    pub(crate) fn edit(&mut self, dot: Dot, time: u64, edit: &Edit<&Bytes>, history: &History) {
+        let author = history.id(dot.incarnation());
+        let logged = LoggedEdit { dot, time, author, edit: edit.to_owned(), undo: Undo::default() };
+        self.more.get_or_insert_default().edits.get_or_insert_default();
+        let Some(log) = self.built_edits(history) else { return };
+
+        log.insert(logged);
+        if log.undone.len() <= MAX_REDONE {
+            log.redo_while(|_| true);
+        }
+    }
+
+    /// Applies all edits, so that reads need no copy of the string.
+    pub(crate) fn redo_edits(&mut self, history: &History) {
+        if self.edits().is_some_and(EditLog::is_alive)
+            && let Some(log) = self.built_edits(history)
+        {
+            log.redo_while(|_| true);
+        }
+    }
+
+    /// Folds the oldest edits as long as they are stable. The written value and the bits must be stable, too.
+    pub(crate) fn fold_edits(&mut self, is_stable: &dyn Fn(Dot) -> bool, history: &History) {
+        self.redo_edits(history);
+        let bits = self.bits().into_iter().flat_map(Bits::changes);
+        let base: Vec<Dot> = self.writes().map(|write| write.dot).chain(bits).collect();
+        if self.missing().next().is_some() || !base.iter().all(|dot| is_stable(*dot)) {
+            return;
+        }
+        let Some(more) = self.more.as_deref_mut() else { return };
+        let Some(log) = more.edits.as_deref_mut() else { return };
+        let Some(first) = log.applied.front().filter(|first| is_stable(first.dot)) else { return };
+
+        let new = || FoldedEdits { marks: Vec::new(), last: first.rank(), last_dot: first.dot, known: 0 };
+        let folded = log.folded.get_or_insert_with(new);
+        folded.known = history.all_known().iter().sum();
+        base.into_iter().for_each(|dot| mark(&mut folded.marks, dot));
+        (self.write, more.writes, more.bits) = (None, Vec::new(), None);
+
+        while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
+            mark(&mut folded.marks, logged.dot);
+            (folded.last, folded.last_dot) = (logged.rank(), logged.dot).max((folded.last, folded.last_dot));
+            log.bytes -= logged.size();
+        }
+        log.applied.shrink_to(2 * log.applied.len());
+        log.undone.shrink_to_fit();
+    }
+
+    /// Notes whether the next change is one that a snapshot's folded value already reflects.
+    #[inline]
+    pub(crate) fn expect_change(&mut self, dot: Dot, history: &History) {
+        if let Some(log) = self.edits_mut() {
+            let is_ahead = |folded: &FoldedEdits| folded.known > history.all_known().iter().sum();
+            log.is_replaying = log.folded.as_ref().is_some_and(is_ahead) || covers(log.marks(), dot);
+        }
+    }
+
+    /// Notes that another site doubts its value of this string.
+    pub(crate) fn doubt_edits(&mut self) {
+        if let Some(log) = self.edits_mut() {
+            log.latest.iter().for_each(|dot| mark(&mut log.conflicts, *dot));
+        }
+    }
+
+    /// Ends the conflicts of a string that no longer exists.
+    pub(crate) fn drop_conflicts(&mut self) {
+        self.edits_mut().into_iter().for_each(|log| log.conflicts.clear());
+        self.tidy();
+    }
+
+    #[inline]
+    pub(crate) fn edits(&self) -> Option<&EditLog> {
+        self.more.as_ref()?.edits.as_deref()
+    }
+
+    /// Returns true if edits lie on top of the written value.
+    #[inline]
+    pub(crate) fn is_edited(&self) -> bool {
+        self.edits().is_some_and(EditLog::is_alive)
+    }
+
+    /// Adds the edits of a snapshot. `name` converts their dots into those of this store.
+    pub(crate) fn restore_edits(&mut self, log: Option<Cow<'_, EditLog>>, name: &impl Fn(Dot) -> Dot) {
+        if let Some(mut log) = log.map(Cow::into_owned) {
+            log.rename(name);
+            self.more.get_or_insert_default().edits = Some(Box::new(log));
+        }
+    }
+
+    #[inline]
+    pub(super) fn edits_mut(&mut self) -> Option<&mut EditLog> {
+        self.more.as_mut()?.edits.as_deref_mut()
+    }
+
+    /// Returns the log with a text.
+    fn built_edits(&mut self, history: &History) -> Option<&mut EditLog> {
+        if self.edits()?.text.is_none() {
+            let base = self.unedited(self.latest(history)).into_bytes().into_owned();
+            self.edits_mut()?.text = Some(base.into());
+        }
+        self.edits_mut()
+    }
+}
+
+/// Returns true if a list of latest changes has a change, or a later one of its incarnation.
+fn covers(marks: &[Dot], dot: Dot) -> bool {
+    marks.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
+}
