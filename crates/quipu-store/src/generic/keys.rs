@@ -158,7 +158,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         store.empty(to);
         write_string(store, to, &value, false);
     }
-    renew_stock(store, to);
+    renew_stock(store, from, to);
     if expiry != NEVER {
         store.expire_at(to, real_expiry(expiry));
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::Keyspace;
 use super::object::Object;
 use crate::causal::{Dot, History};
-use crate::types::{Ids, Typed, Visible};
+use crate::types::{Fields, Ids, Typed, Visible};
 
 /// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;
@@ -84,7 +84,10 @@ impl Object {
     }
 
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
-        let strings: Vec<_> = self.strings().cloned().collect();
+        // The ids of a stock belong to the increments of its shares.
+        let shares = self.with_expired().filter_map(Self::part).flat_map(Fields::counters);
+        let strings: Vec<_> =
+            self.strings().cloned().chain(shares.map(|(_, share)| share.into_owned())).collect();
         let sum_of = |dot| (0..).zip(&strings).find_map(|(at, string)| Some((at, string.sum_with(dot)?)));
         self.change_all_parts(|part| {
             if let Some(ids) = Ids::of_mut(part) {

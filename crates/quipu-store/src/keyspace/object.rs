@@ -256,12 +256,13 @@ impl Object {
                     });
                 }
 
-                let written = self.expiries.written(env.history);
-                let until = self.hidden_until();
-                let is_old = |dot: Dot| written.at(dot) < until;
-                let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
-                let Env { history, seed } = env;
-                self.parts.apply(older, change, &ApplyContext { author, history, mark, seed });
+                self.apply_to_parts(change, author, mark, env);
+            }
+            Change::Sale { key, share, by, sale } => {
+                self.change_scalar_dyn(&Target::field(key, share), env, &|scalar| {
+                    scalar.increment(author.dot, sale.total.clone(), &(*by).into(), mark);
+                });
+                self.apply_to_parts(&AnyChange::Ids(sale.clone()), author, mark, env);
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
                 let sums = known_sums(seen, env.history);
@@ -292,6 +293,15 @@ impl Object {
             Change::Free { .. } => self.apply_free(change, author, env),
             _ => {}
         }
+    }
+
+    fn apply_to_parts(&mut self, change: &AnyChange<'_>, author: &Author<'_>, mark: u64, env: Env<'_>) {
+        let written = self.expiries.written(env.history);
+        let until = self.hidden_until();
+        let is_old = |dot: Dot| written.at(dot) < until;
+        let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
+        let Env { history, seed } = env;
+        self.parts.apply(older, change, &ApplyContext { author, history, mark, seed });
     }
 
     fn apply_free(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {

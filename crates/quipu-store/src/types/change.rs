@@ -6,6 +6,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::chain::Chain;
+use super::counter::ids::IdChange;
 use super::expiries::NewExpiry;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation};
@@ -153,6 +154,9 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         edit: Edit<&'a Bytes>,
     },
+    /// Increments the share of a stock by `by`, for a sale with an id. `sale` has the author's new sum, and the
+    /// increment of the whole stock, which does not count if another site has made the same sale. Since format 7.
+    Sale { key: &'a Bytes, share: &'a Bytes, by: i64, sale: IdChange },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -252,7 +256,7 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Field { .. } | Self::Edit { .. }) {
+        if matches!(self, Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. }) {
             7
         } else if matches!(
             self,
@@ -291,7 +295,8 @@ impl Change<'_> {
             Part { change, .. } => change.adds(),
             Self::WriteFields { .. }
             | Self::Field { change: FieldChange::Write { .. }, .. }
-            | Self::Edit { .. } => true,
+            | Self::Edit { .. }
+            | Self::Sale { .. } => true,
             Self::Bit { digit, .. } => *digit != Digit::Zero,
             _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
         }
@@ -388,6 +393,7 @@ impl Change<'_> {
             | Self::WriteFields { key, .. }
             | Self::Free { key, .. }
             | Self::Edit { key, .. }
+            | Self::Sale { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
             Self::Home { .. }

@@ -238,7 +238,7 @@ impl Portable for Fields {
                 fields::expire_at(store, key, field, expiry::LATEST.min(*until));
             }
         }
-        renew_stock(store, key);
+        renew_stock(store, key, key);
         Some(())
     }
 }

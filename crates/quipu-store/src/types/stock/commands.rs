@@ -74,7 +74,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
         },
         _ => return Err(ErrorReply::MISUSE),
     };
-    if take_stock(store, key, count).is_none() {
+    if take_stock(store, key, count, id).is_none() {
         return Ok(None);
     }
     if let Some(id) = id {

@@ -12,6 +12,10 @@
 //! such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that. Whatever removes a unit
 //! also removes the marker, which is never written again. Shares without their marker cannot be sold.
 //!
+//! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
+//! remembers the [ids](super::counter::ids) of its sales. All sites exclude the same one of the two, so its units
+//! return to the share from which they came. That needs no further change, and no site can do it twice.
+//!
 //! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;

@@ -2,13 +2,19 @@
 
 use std::ops::Range;
 
+use serde_bytes::Bytes;
+
 use super::{DIGITS, Stock, StockFields, StockShare, beginning_of, name_of, share_of};
 use crate::causal::interval;
-use crate::format::GENERATIONS;
+use crate::format::{GENERATIONS, REFUNDS};
+use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
 use crate::store::Store;
+use crate::types::counter::commands::total_after;
+use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::hash::commands::{increment_field, pairs};
+use crate::types::{Change, Fields, Target};
 
 /// Longest time for which a site waits until its clock has reached the beginning of a generation, in
 /// milliseconds. A later beginning is from a clock that was wrong.
@@ -61,14 +67,35 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
 }
 
 /// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
-pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
+/// `id` is that of a sale which a client may retry at another site.
+pub(crate) fn take_stock(
+    store: &mut Store,
+    name: &[u8],
+    mut count: i64,
+    id: Option<Digest>,
+) -> Option<Vec<(String, i64)>> {
+    let mut id = id.filter(|_| store.format() >= REFUNDS);
     let own = shares_for(store, name, count)?;
     store.refresh(name);
     let mut all = Vec::new();
     for share in own {
         let taken = share.count.min(count);
         if taken > 0 {
-            increment_field(store, name, share.name().as_bytes(), Number::from(-taken));
+            let field = share.name();
+            match id.take() {
+                // The first share gets all units back if the sale does not count.
+                Some(id) => {
+                    let total = total_after(store, Target::field(name, field.as_bytes()), &(-taken).into());
+                    let (key, share) = (Bytes::new(name), Bytes::new(field.as_bytes()));
+                    store.change(&Change::Sale {
+                        key,
+                        share,
+                        by: -taken,
+                        sale: IdChange { id, total, by: -count },
+                    });
+                }
+                None => increment_field(store, name, field.as_bytes(), Number::from(-taken)),
+            }
             all.push((share.generation, taken));
             count -= taken;
         }
@@ -80,7 +107,7 @@ pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Opti
 /// Moves units to another site's share. Returns false if that is not linked, or there are too few here.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else { return false };
-    let Some(taken) = take_stock(store, name, count) else { return false };
+    let Some(taken) = take_stock(store, name, count, None) else { return false };
     for (generation, count) in taken {
         increment_field(store, name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
     }
@@ -108,9 +135,10 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     }
 }
 
-/// Gives a copied stock its own generation. The old markers could bring back what was removed.
-pub(crate) fn renew_stock(store: &mut Store, name: &[u8]) {
-    let Some(shares) = shares(store, name).ok().filter(|shares| !shares.generations.is_empty()) else {
+/// Gives the copy of a stock its own generation. The old markers could bring back what was removed. The shares
+/// are read from the `original`, because its fields lack the refunds.
+pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
+    let Some(shares) = shares(store, original).ok().filter(|shares| !shares.generations.is_empty()) else {
         return;
     };
     let generation = if store.format() < GENERATIONS { String::new() } else { begin_generation(store, name) };
@@ -147,7 +175,8 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());
         } else {
-            valid.push(share_of(field, parse_integer(&value).unwrap_or(0)).ok_or(ErrorReply::WRONG_TYPE)?);
+            let count = parse_integer(&value).unwrap_or(0).saturating_add(refund(store, name, field));
+            valid.push(share_of(field, count).ok_or(ErrorReply::WRONG_TYPE)?);
         }
     }
     generations.sort();
@@ -157,6 +186,15 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     };
     let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, share| sum.saturating_add(share.count));
     Ok(StockFields { generations, valid, removed })
+}
+
+/// Returns the units that have left a share for sales which another site has made, too.
+fn refund(store: &Store, name: &[u8], field: &str) -> i64 {
+    let Some(object) = store.keys.object(name) else { return 0 };
+    let Some(ids) = object.ids().filter(|ids| ids.excludes()) else { return 0 };
+    let share = object.part::<Fields>().and_then(|fields| fields.counter(field.as_bytes()));
+    let excluded = share.and_then(|share| ids.excluded(|dot| share.sum_with(dot)).as_integer());
+    excluded.map_or(0, i64::saturating_neg)
 }
 
 /// Writes the marker of a new generation, and returns its name.

@@ -64,6 +64,48 @@ fn a_repeated_sale_counts_once() {
     assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
 }
 
+/// Returns two sites that have each sold 2 of their 5 units for the same order.
+fn sold_twice() -> Sites {
+    let mut sites = Sites::of(FORMAT);
+    meet(&mut sites);
+    sites.call(0, "QUIPU.STOCK ADD k 10");
+    sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+    sites.heal();
+    for site in 0..2 {
+        sites.call(site, "QUIPU.STOCK TAKE k 2 ID order:7");
+    }
+    sites
+}
+
+#[test]
+fn a_sale_at_two_sites_takes_its_units_once() {
+    let mut sites = sold_twice();
+    assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+    assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
+
+    // The refund outlives the ids, the counter and the name.
+    for store in &mut sites.stores {
+        store.set_time(store.now() + 100_000_000);
+        store.forget_ids(&[], &store.version());
+    }
+    sites.call(1, "DEL k:sold");
+    assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+    sites.call(1, "COPY k copy");
+    assert_eq!(quipu_store::stock_of(&sites.stores[1], b"copy").left(), 8);
+    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 5"), Reply::Integer(3));
+    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 1"), Reply::Null);
+}
+
+#[test]
+fn the_next_stock_gets_no_refund_of_a_removed_one() {
+    for site in 0..2 {
+        let mut sites = sold_twice();
+        sites.call(site, "DEL k");
+        sites.call(site, "QUIPU.STOCK ADD k 1");
+        assert_eq!(shown(&mut sites).map(|(_, left)| left), [1, 1]);
+    }
+}
+
 #[test]
 fn a_gift_beside_any_removal_is_no_part_of_the_next_stock() {
     for removal in [
