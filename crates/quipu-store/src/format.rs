@@ -90,3 +90,6 @@ pub(crate) const EDITS: u8 = 7;
 
 /// The first format in which a stock gets back the units of a sale that two sites have made.
 pub(crate) const REFUNDS: u8 = 7;
+
+/// The first format in which the result of a pop has the positions of its elements.
+pub(crate) const POPPED_POSITIONS: u8 = 7;

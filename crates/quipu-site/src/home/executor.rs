@@ -8,7 +8,7 @@ use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_scr
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, draft, execute,
-    parse_integer, play, run_function_command, split_replies,
+    parse_integer, play, return_elements, run_function_command, split_replies,
 };
 
 use super::channels;
@@ -149,7 +149,9 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
         };
         if let Some(args) = addition {
             let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            execute(store, database, &args, &mut Replies::default());
+            if !return_elements(store, &database.name_of(args[1]), args[0] == b"LPUSH", reply) {
+                execute(store, database, &args, &mut Replies::default());
+            }
             has_added = true;
         }
     }
@@ -384,6 +386,25 @@ mod tests {
         for reply in replies {
             paris.put_back(&task, &reply);
             assert_eq!(stock_of(&paris.store, b"k").here, 5);
+        }
+    }
+
+    #[test]
+    fn elements_return_to_their_places_in_any_order() {
+        for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]] {
+            let mut paris = Host::new("paris");
+            paris.store.write_format(quipu_store::FORMAT);
+            paris.call("RPUSH k a b c d e f g");
+            let before = paris.call("LRANGE k 0 -1");
+            let tasks = ["BLPOP k 0", "LPOP k", "LMPOP 1 k LEFT COUNT 2", "RPOP k 3"].map(task);
+            let (mut cx, homes, peers) = paris.parts();
+            let replies = tasks.each_ref().map(|task| homes.run(task, peers, &mut cx));
+
+            for at in order {
+                assert!(paris.put_back(&tasks[at], &replies[at]));
+            }
+
+            assert_eq!(paris.call("LRANGE k 0 -1"), before, "{order:?}");
         }
     }
 

@@ -23,6 +23,7 @@ pub(crate) use args::{
 pub(crate) use double::{as_integer, text_of};
 pub(crate) use error::{ErrorReply, Result};
 pub use glob::fits;
+pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 pub(crate) use random::{Random, distinct_indexes};
 pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map};

@@ -39,6 +39,14 @@ pub trait Output {
     fn verbatim(&mut self, _format: [u8; 3], text: &[u8]) {
         self.bulk(text);
     }
+    /// An element that was taken from this position of a list. Clients get only the bytes.
+    fn element(&mut self, _position: &[u8], value: &[u8]) {
+        self.bulk(value);
+    }
+    /// Returns true if the reply may not reach its client, so that [elements](Output::element) need positions.
+    fn keeps_positions(&self) -> bool {
+        false
+    }
     /// A null in place of a value.
     fn null(&mut self);
     /// A null in place of a list.
@@ -203,7 +211,9 @@ impl Recording {
 
     fn add(&mut self, part: &ReplyPart<'_>) {
         let end = match part {
-            ReplyPart::Bulk { bytes } | ReplyPart::Verbatim { bytes, .. } => self.0.len() + bytes.len(),
+            ReplyPart::Bulk { bytes }
+            | ReplyPart::Verbatim { bytes, .. }
+            | ReplyPart::Element { bytes, .. } => self.0.len() + bytes.len(),
             _ => self.0.len(),
         };
         if self.is_full() || matches!(self.1, Capacity::Until(limit) if end > limit && !self.0.is_empty()) {
@@ -227,6 +237,10 @@ macro_rules! reply_parts {
         impl Output for Recording {
             fn is_full(&self) -> bool {
                 self.1 == Capacity::Exceeded
+            }
+
+            fn keeps_positions(&self) -> bool {
+                true
             }
 
             $(fn $method<'a>(&mut self, $($arg: $type),*) {
@@ -258,6 +272,18 @@ pub fn split_replies(mut recording: &[u8]) -> impl Iterator<Item = &[u8]> {
         }
         recording.split_off(..recording.len() - rest.len())
     })
+}
+
+/// Returns the positions and values of the list elements in a recorded reply.
+pub(crate) fn popped_elements(mut recording: &[u8]) -> Vec<(&[u8], &[u8])> {
+    let mut elements = Vec::new();
+    while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
+        if let ReplyPart::Element { position, bytes } = part {
+            elements.push((position, bytes));
+        }
+        recording = rest;
+    }
+    elements
 }
 
 /// Returns the recorded elements of a recorded reply, if it is a list.
@@ -301,4 +327,6 @@ reply_parts! {
     Boolean = boolean(value: bool),
     BigNumber = big_number(digits: &'a str),
     Verbatim = verbatim(format: [u8; 3], #[serde(with = "serde_bytes")] bytes: &'a [u8]),
+    // Format 7.
+    Element = element(#[serde(with = "serde_bytes")] position: &'a [u8], #[serde(with = "serde_bytes")] bytes: &'a [u8]),
 }

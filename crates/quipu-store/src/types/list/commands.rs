@@ -8,13 +8,14 @@ use smallvec::smallvec;
 
 use super::position::{ListPosition, Step, mark_of};
 use super::{List, ListChange, Spans};
+use crate::collections::Element;
 use crate::database::key_at;
-use crate::format::LISTS;
+use crate::format::{LISTS, POPPED_POSITIONS};
 use crate::keyspace::Content;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
-    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
-    unlimited,
+    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, popped_elements,
+    reply, seconds, unlimited,
 };
 use crate::store::{Portable, Store, races};
 use crate::types::{AnyChange, Change, Few, as_bytes};
@@ -32,13 +33,62 @@ pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&
     Ok(())
 }
 
+/// A value that a pop hands out, with its encoded position if it may have to be [put back](return_elements).
+struct Popped {
+    position: Option<Vec<u8>>,
+    value: Vec<u8>,
+}
+
+impl Popped {
+    fn new(element: Element<'_, Step>, keeps_position: bool) -> Self {
+        let position = keeps_position.then(|| postcard::to_allocvec(&element.position()).ok()).flatten();
+        Self { position, value: element.value().to_vec() }
+    }
+}
+
+impl ToReply for Popped {
+    fn write_to(&self, out: &mut dyn Output) {
+        match &self.position {
+            Some(position) => out.element(position, &self.value),
+            None => out.bulk(&self.value),
+        }
+    }
+}
+
+fn keeps_positions(store: &Store, out: &dyn Output) -> bool {
+    store.format() >= POPPED_POSITIONS && out.keeps_positions()
+}
+
+/// Puts the elements in the recorded reply of a pop back at their positions, so that the list has the order from
+/// before, whichever elements return first. Returns false if the reply has no positions.
+pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u8]) -> bool {
+    let elements = popped_elements(reply).into_iter();
+    let values = elements.filter_map(|(at, value)| Some((postcard::from_bytes(at).ok()?, Bytes::new(value))));
+    let values: Vec<_> = values.collect();
+    if values.is_empty() || store.part::<List>(name).is_err() {
+        return false;
+    }
+
+    store.refresh(name);
+    store.change(&part(name, ListChange::Put { time: store.now(), values }));
+    store.raise('l', if is_head { "lpush" } else { "rpush" }, name);
+    true
+}
+
 /// Removes elements from an end of a list. Returns them in the order in which they were taken.
-fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
+fn take_elements(
+    store: &mut Store,
+    key: &[u8],
+    is_head: bool,
+    count: usize,
+    out: &dyn Output,
+) -> Vec<Popped> {
     let Some(list) = store.part::<List>(key).ok().flatten() else { return Vec::new() };
     let len = list.len();
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
-    let mut taken: Vec<_> = list.range(range.clone()).map(<[u8]>::to_vec).collect();
+    let keeps = keeps_positions(store, out);
+    let mut taken: Vec<_> = list.elements(range.start).take(count).map(|it| Popped::new(it, keeps)).collect();
     if !is_head {
         taken.reverse();
     }
@@ -49,18 +99,18 @@ fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> 
     taken
 }
 
-/// Removes the element at an end of a list, and returns the result of `read` for its value.
+/// Removes the element at an end of a list, and returns the result of `read` for it.
 fn take_element<T>(
     store: &mut Store,
     key: &[u8],
     is_head: bool,
-    read: impl FnOnce(&[u8]) -> T,
+    read: impl FnOnce(Element<'_, Step>) -> T,
 ) -> Result<Option<T>> {
     let Some(element) = store.part::<List>(key)?.and_then(|list| list.end_element(is_head)) else {
         return Ok(None);
     };
     let position = element.position();
-    let result = read(element.value());
+    let result = read(element);
     claim_elements(store, key, smallvec![(position, None)]);
     Ok(Some(result))
 }
@@ -106,11 +156,17 @@ pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dy
     }
     let key = args[0];
     match optional_count(&args[1..])? {
+        None if keeps_positions(store, out) => {
+            reply(out, take_element(store, key, is_head, |it| Popped::new(it, true))?)
+        }
         None => {
-            take_element(store, key, is_head, |value| out.bulk(value))?.map_or_else(|| reply(out, Null), Ok)
+            take_element(store, key, is_head, |it| out.bulk(it.value()))?.map_or_else(|| reply(out, Null), Ok)
         }
         Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
-        Some(count) => reply(out, take_elements(store, key, is_head, count)),
+        Some(count) => {
+            let taken = take_elements(store, key, is_head, count, out);
+            reply(out, taken)
+        }
     }
 }
 
@@ -233,7 +289,7 @@ fn shift(
     store.require(LISTS, "lists")?;
     // A list whose only element goes round is empty for a moment, and must keep its expiry.
     store.refresh(to);
-    let taken = take_element(store, from, from_head, <[u8]>::to_vec)?;
+    let taken = take_element(store, from, from_head, |it| it.value().to_vec())?;
     if let Some(value) = &taken {
         push_elements(store, to, to_head, &[value]);
     }
@@ -247,7 +303,8 @@ pub(crate) fn lmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let count = pop_count(options)?;
     for key in keys {
         if store.part::<List>(key)?.is_some() {
-            return reply(out, (key_at(key), take_elements(store, key, is_head, count)));
+            let taken = take_elements(store, key, is_head, count, out);
+            return reply(out, (key_at(key), taken));
         }
     }
     reply(out, NullArray)
@@ -282,8 +339,9 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `BLPOP key ... timeout` and `BRPOP`.
 pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
+    let keeps = keeps_positions(store, out);
     for key in keys_before_timeout(args)? {
-        if let Some(value) = take_element(store, key, is_head, <[u8]>::to_vec)? {
+        if let Some(value) = take_element(store, key, is_head, |it| Popped::new(it, keeps))? {
             return reply(out, (key_at(key), value));
         }
     }
