@@ -93,3 +93,6 @@ pub(crate) const REFUNDS: u8 = 7;
 
 /// The first format in which the result of a pop has the positions of its elements.
 pub(crate) const POPPED_POSITIONS: u8 = 7;
+
+/// The first format in which a home names the keys that a transaction has watched.
+pub(crate) const WATCHED_KEYS: u8 = 7;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
-    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, draft, execute,
-    parse_integer, play, return_elements, run_function_command, split_replies,
+    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, announce_watched, draft,
+    execute, parse_integer, play, return_elements, run_function_command, split_replies,
 };
 
 use super::channels;
@@ -105,6 +105,7 @@ impl Executor {
             limit,
             is_full: false,
             is_in_script: false,
+            has_written: false,
             ceiling: None,
             readiness,
             scope,
@@ -119,6 +120,9 @@ impl Executor {
                 // The transaction ends with this error, or with null as after `WATCH`.
                 return if is_null(own) { record(Recording::null_array) } else { own.to_vec() };
             }
+        }
+        if client.has_written {
+            task.watched.iter().flatten().for_each(|(name, _)| announce_watched(client.scope.store, name));
         }
         reply.0
     }
@@ -214,6 +218,8 @@ struct TaskCaller<'a> {
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
     is_full: bool,
     is_in_script: bool,
+    /// True once a command that writes has run.
+    has_written: bool,
     /// The allocated memory beyond which commands that need more fail, without a draft's copies. It is set by
     /// the first of them.
     ceiling: Option<i128>,
@@ -314,6 +320,7 @@ impl Caller for TaskCaller<'_> {
             Ok(database) => database,
             Err(problem) => return out.error(problem),
         };
+        self.has_written |= command.writes;
         let call = CommandCall { database, command, arguments: &args[1..] };
         let TaskScope { store, source, replica, .. } = &mut self.scope;
         match (self.readiness.refusal(call, store, replica), source) {

@@ -5,12 +5,12 @@
 //! the key until the request has ended, and so vouches for it up to the version that it sends.
 //!
 //! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
-//! small keys too, as far as that is cheap.
+//! small keys too.
 
 use std::collections::VecDeque;
 
 use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::{Frame, Mode, Store, affects, draft};
+use quipu_store::{Frame, Store, affects, draft};
 
 use crate::protocol::{Now, SteadyTime, Task, WalOffset};
 use crate::replica::{Cx, version_up_to};
@@ -22,7 +22,7 @@ const FORMAT_BY_VERSION: u8 = 6;
 /// In place of a digest: the key must have no change beyond the version of the request.
 const BY_VERSION: [u8; 20] = [0; 20];
 
-/// Beside a digest: the key must have no change beyond that version that the home can find quickly.
+/// Beside a digest: the key must have no change beyond that version either.
 const ALSO_BY_VERSION: [u8; 20] = [1; 20];
 
 /// In place of a digest: the key has changed.
@@ -31,9 +31,6 @@ const CHANGED: [u8; 20] = [u8::MAX; 20];
 /// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The
 /// reply follows these frames, so the client's next attempt has fewer of them.
 const MAX_UNSEEN: usize = 32 << 20;
-
-/// Maximum size of the frames in which the home looks for undone changes of keys that are not strong.
-const MAX_SEARCHED: usize = 256 << 10;
 
 /// Time between two [`Positions`], in milliseconds, and their maximum number. They cover a client's wait.
 const POSITION_INTERVAL: u64 = 100;
@@ -59,13 +56,9 @@ impl Positions {
     /// before `known`.
     pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: WalOffset, cx: &mut Cx<'_>) {
         let names: Vec<&[u8]> = versioned_keys(task).collect();
-        let has_large = keys_with(task, BY_VERSION).next().is_some();
-        let is_exact = has_large || names.iter().any(|name| cx.store.homes.mode_of(name) == Mode::Strong);
-        let limit = if is_exact { MAX_UNSEEN } else { MAX_SEARCHED };
-        match self.back_from(known).find_map(|start| search(&names, version, start, limit, cx)) {
+        match self.back_from(known).find_map(|start| search(&names, version, start, cx)) {
             Some(SearchResult::Nothing) => check_expiry(task, cx.store),
-            Some(SearchResult::Change) => settle(task, false),
-            Some(SearchResult::TooMuch) | None => settle(task, !has_large),
+            Some(SearchResult::Change | SearchResult::TooMuch) | None => settle(task, false),
         }
     }
 
@@ -132,7 +125,6 @@ fn search(
     names: &[&[u8]],
     version: &VersionVector,
     start: WalOffset,
-    limit: usize,
     cx: &mut Cx<'_>,
 ) -> Option<SearchResult> {
     let mut checked = version.clone();
@@ -141,7 +133,7 @@ fn search(
     let mut check = |frame: &Frame| {
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
-        if size > limit {
+        if size > MAX_UNSEEN {
             return Some(SearchResult::TooMuch);
         }
         if frame.first <= number + 1 {

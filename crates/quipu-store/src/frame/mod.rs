@@ -238,6 +238,7 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         | Change::Mode { .. }
         | Change::Result { .. }
         | Change::Event { .. }
+        | Change::Watched { .. }
         | Change::Series { .. }
         | Change::Chain(_) => false,
         Change::Flush => true,

@@ -18,10 +18,14 @@ mod tally;
 use std::hash::Hash;
 
 use quipu_crdt::NodeName;
+use serde_bytes::Bytes;
 
 use super::Store;
 use crate::database::key_at;
+use crate::format::WATCHED_KEYS;
 use crate::frame::Parsed;
+use crate::mode::Mode;
+use crate::types::Change;
 use claims::{Claim, Claims, Direction, KeyHash};
 use detect::Budget;
 pub(super) use detect::find_races;
@@ -77,6 +81,14 @@ pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIter
 /// Counts a string whose edits could not be merged exactly with a change of a site.
 pub(super) fn note_edit_conflict(races: &mut Races, key: &[u8], site: NodeName, time: u64) {
     races.found.add(&Sighting { kind: RaceKind::Edit, key: key_at(key), member: None, site, time });
+}
+
+/// Tells all sites that a transaction at the home has relied on a key, so that they find the plain writes which it
+/// has missed. A strong key has none.
+pub fn announce_watched(store: &mut Store, name: &[u8]) {
+    if store.format >= WATCHED_KEYS && store.homes.mode_of(key_at(name)) != Mode::Strong {
+        store.append(&Change::Watched { key: Bytes::new(name) });
+    }
 }
 
 /// Notes that the latest change has set a bit which was 0.

@@ -377,6 +377,7 @@ impl Store {
         let is_reserved = key == RESERVED;
         if is_reserved
             && (is_again
+                || matches!(change, Change::Watched { .. })
                 || self.note_decision(change, format)
                 || self.receive_event(change, author.dot.incarnation()))
         {

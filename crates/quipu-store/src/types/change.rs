@@ -157,6 +157,9 @@ pub(crate) enum Change<'a> {
     /// Increments the share of a stock by `by`, for a sale with an id. `sale` has the author's new sum, and the
     /// increment of the whole stock, which does not count if another site has made the same sale. Since format 7.
     Sale { key: &'a Bytes, share: &'a Bytes, by: i64, sale: IdChange },
+    /// Names a key that a transaction in this frame has watched. It changes nothing. A site whose write of the key
+    /// the author had not seen reports a race. Since format 7.
+    Watched { key: &'a Bytes },
 }
 
 /// The site that decides about the keys with a prefix.
@@ -256,7 +259,7 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. }) {
+        if matches!(self, Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. }) {
             7
         } else if matches!(
             self,
@@ -401,6 +404,7 @@ impl Change<'_> {
             | Self::Series { .. }
             | Self::Mode { .. }
             | Self::Chain(_)
+            | Self::Watched { .. }
             | Self::Event { .. } => RESERVED,
         }
     }

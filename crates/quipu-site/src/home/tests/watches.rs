@@ -1,6 +1,6 @@
 //! Transactions that watch keys.
 
-use quipu_store::HOMES;
+use quipu_store::{FORMAT, HOMES, RaceKind};
 use serde_bytes::ByteBuf;
 
 use super::*;
@@ -131,7 +131,7 @@ fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
 fn a_change_that_was_undone_ends_the_transaction() {
     let large = format!("SET other {}", "x".repeat(300_000));
     for (mode, other, reply) in
-        [("decisions", "INCR other", "null"), ("decisions", &large, "[1]"), ("strong", &large, "null")]
+        [("decisions", "INCR other", "null"), ("decisions", &large, "null"), ("strong", &large, "null")]
     {
         let mut pair = Pair::new();
         pair.call(PARIS, &format!("QUIPU.CONSISTENCY k {mode}"));
@@ -141,5 +141,24 @@ fn a_change_that_was_undone_ends_the_transaction() {
             pair.call(PARIS, line);
         }
         assert_eq!(pair.forward(task), reply, "{mode}");
+    }
+}
+
+#[test]
+fn a_plain_write_that_a_transaction_has_missed_is_reported() {
+    for (line, races) in [("SET k w", 1), ("DEL k", 1), ("INCR other", 0)] {
+        let mut pair = Pair::with_format(FORMAT);
+        pair.call(PARIS, "SET k v");
+        pair.pass(200);
+        let task = update(&mut pair);
+        let number = pair.ask(task);
+        let request = pair.send(TOKYO);
+
+        pair.call(TOKYO, line);
+        pair.receive(PARIS, &request);
+        pair.pass(200);
+
+        assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("[1]"));
+        assert_eq!(pair.sites[TOKYO].store.races.found.total(RaceKind::Watch), races, "{line}");
     }
 }

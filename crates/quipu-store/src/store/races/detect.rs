@@ -11,7 +11,7 @@ use super::expiry::LateExpiry;
 use super::tally::{RaceKind, Sighting};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::{RESERVED, key_at};
-use crate::frame::Parsed;
+use crate::frame::{Frame, Parsed, keys_of};
 use crate::keyspace::{Content, Keyspace};
 use crate::number::Number;
 use crate::store::Store;
@@ -36,6 +36,12 @@ const COST_OF_RACE: u64 = 7;
 /// The number of a string's latest edits that a received one is compared with.
 const COMPARED_EDITS: usize = 16;
 
+/// Bytes of this site's frames that one check searches for a watched key.
+const BYTES_PER_CHECK: usize = 256;
+
+/// Maximum size of the frames that are searched for one watched key, in bytes.
+const MAX_SEARCHED: usize = 256 << 10;
+
 /// A class of changes with a budget of its own, so that a busy counter does not hide a race for a lock.
 #[derive(Clone, Copy)]
 enum Lane {
@@ -44,18 +50,19 @@ enum Lane {
     Lists,
     Members,
     Expiries,
+    Watches,
 }
 
 /// A token bucket for each [`Lane`]. It limits the CPU time of the detector, whatever the rate of writes.
 pub(super) struct Budget {
-    checks: [u64; 5],
+    checks: [u64; 6],
     /// The time of the latest refill.
     time: u64,
 }
 
 impl Default for Budget {
     fn default() -> Self {
-        Self { checks: [MAX_CHECKS; 5], time: 0 }
+        Self { checks: [MAX_CHECKS; 6], time: 0 }
     }
 }
 
@@ -83,6 +90,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
         return;
     }
     let (keys, history, now, me) = (&store.keys, &store.history, store.now, store.me);
+    let (recent, id) = (&store.recent, store.id());
     let super::Races { found, claims, budget, .. } = &mut store.races;
     let mut unseen = Unseen { keys, history, claims, now, me, seen, checks: 0 };
     let site = frame.header.incarnation.node;
@@ -100,8 +108,13 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     for (change, lane) in frame.changes.iter().filter_map(|change| Some((change, lane_of(change)?))) {
         wanted += 1;
         if budget.has_room(lane) {
-            let race = unseen.race_with(change);
-            settle(budget, lane, 1 + std::mem::take(&mut unseen.checks), change.key(), race);
+            let (key, race) = if let Change::Watched { key } = change {
+                let own = recent.frames().rev().filter(|frame| frame.incarnation == id);
+                (&key[..], unseen.watched(key, own))
+            } else {
+                (change.key(), unseen.race_with(change))
+            };
+            settle(budget, lane, 1 + std::mem::take(&mut unseen.checks), key, race);
         }
     }
     let mut increments = frame.increments.clone();
@@ -127,6 +140,7 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
             Lane::Increments
         }
         Change::Part { change: AnyChange::List(_), .. } => Lane::Lists,
+        Change::Watched { .. } => Lane::Watches,
         Change::Add { .. }
         | Change::Remove { .. }
         | Change::Clear { .. }
@@ -197,6 +211,18 @@ impl<'a> Unseen<'a> {
             Change::Part { change: AnyChange::List(change), .. } => self.list(key, change),
             _ => None,
         }
+    }
+
+    /// Checks a key that a transaction has watched. `own` are the latest frames of this site, the last first.
+    fn watched<'f>(&mut self, name: &[u8], own: impl Iterator<Item = &'f Frame>) -> Option<Found<'static>> {
+        let mut bytes = 0;
+        let mut unseen = own.take_while(|frame| {
+            bytes += frame.bytes.len();
+            frame.last > self.seen && bytes <= MAX_SEARCHED
+        });
+        let is_written = unseen.any(|frame| keys_of(&frame.bytes).0.iter().any(|key| key == name));
+        self.checks += (bytes.min(MAX_SEARCHED) / BYTES_PER_CHECK) as u64;
+        is_written.then_some((RaceKind::Watch, None))
     }
 
     /// Checks a write of a string at a `time`. A patch has no `value`.

@@ -33,6 +33,8 @@ pub enum RaceKind {
     Expiry,
     /// Concurrent changes of parts of a string were not merged exactly.
     Edit,
+    /// A transaction ran although a site had written a key that it watched.
+    Watch,
     /// Both sites deleted a key, and replied that it was there. Or one deleted a number that the other incremented.
     Delete,
     /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
@@ -45,7 +47,7 @@ pub enum RaceKind {
 
 impl RaceKind {
     /// All kinds, beginning with those that are most likely to do harm.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 10] = [
         Self::Count,
         Self::Add,
         Self::Remove,
@@ -53,6 +55,7 @@ impl RaceKind {
         Self::Revive,
         Self::Expiry,
         Self::Edit,
+        Self::Watch,
         Self::Delete,
         Self::Increment,
         Self::Push,
@@ -69,6 +72,7 @@ impl RaceKind {
             Self::Revive => "revive",
             Self::Expiry => "expiry",
             Self::Edit => "edit",
+            Self::Watch => "watch",
             Self::Delete => "delete",
             Self::Increment => "increment",
             Self::Push => "push",

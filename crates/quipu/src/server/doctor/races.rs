@@ -195,6 +195,10 @@ const fn explain(kind: RaceKind) -> &'static str {
              too long, or the cluster writes an older format. An APPEND, SETRANGE or BITFIELD may be lost, out \
              of order, or back after a deletion."
         }
+        RaceKind::Watch => {
+            "A transaction ran after WATCH, although a plain write of a watched key had not reached the home in \
+             time. The transaction may have acted on an outdated value, or replaced the write."
+        }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
              redeems a one-time token. Or one deleted a number that another incremented: only the increment \
