@@ -41,6 +41,12 @@ impl Server {
         let fields = FIELDS.map(|prefix| first.reserved_fields(prefix)).concat();
         if let Some(shard) = self.shards.get_mut(range) {
             shard.site.store.set_stream_node(node);
+            for user in unmatched_users(&fields, &shard.site.store, &latest) {
+                self.global.logger.warn(format!(
+                    "range {range} and this server differ about the user {user}, whose last change is from before \
+                     format 6: if you had deleted the user at one server, it can be back, so delete it again"
+                ));
+            }
             for (field, value) in fields.iter().filter(|(field, _)| !latest.has(field)) {
                 shard.site.store.write_reserved(field, value);
             }
@@ -66,6 +72,41 @@ impl Server {
     }
 }
 
+/// Returns the users without a revision that either a server's `fields` or an arriving range has. Nothing tells
+/// whether the other one has deleted them. A range without keys may be new.
+fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Store, latest: &Revisions) -> Vec<String> {
+    let theirs = range.reserved_fields(FIELDS[0]);
+    let added = theirs.iter().filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
+    let lacked =
+        fields.iter().filter(|(field, _)| !range.is_empty() && range.reserved_field(field).is_none());
+
+    let unmatched = added.chain(lacked).filter(|(field, _)| !latest.has(field));
+    unmatched
+        .filter_map(|(field, _)| Some(field.strip_prefix(FIELDS[0])?.escape_ascii().to_string()))
+        .collect()
+}
+
 fn has_content(shard: &Shard) -> bool {
     !shard.site.is_loading() && !shard.site.only_reads()
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_store::{Database, Replies, execute};
+
+    use super::*;
+
+    #[test]
+    fn users_of_an_earlier_release_that_only_one_side_has_are_named() {
+        let user = |name: &str| ([FIELDS[0], name.as_bytes()].concat(), b"on".to_vec());
+        let mut range = Store::new(ReplicaId::new("paris".into(), 1), 7);
+        execute(&mut range, Database::STORED, &[b"SET".as_slice(), b"k", b"v"], &mut Replies::default());
+        for (field, rules) in ["both", "eve"].map(user) {
+            range.write_reserved(&field, &rules);
+        }
+
+        let users = unmatched_users(&["both", "bob"].map(user), &range, &Revisions::default());
+
+        assert_eq!(users, ["eve", "bob"]);
+    }
 }

@@ -3,6 +3,7 @@
 //! An **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never
 //! reused. Inside the store an incarnation is a site-local 16-bit index. On the wire it is a [`ReplicaId`].
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
@@ -461,6 +462,8 @@ impl Known {
 pub(crate) struct Sides {
     pub(crate) ours: Known,
     pub(crate) theirs: Known,
+    /// Set when a sum keeps increments that one store had removed.
+    pub(crate) has_revived: Cell<bool>,
 }
 
 impl Sides {
@@ -495,6 +498,6 @@ impl History {
             }
         }
         self.settled = Settled { number: self.settled.number + 1, ..Settled::default() };
-        Some(Sides { ours: Known(ours), theirs: Known(theirs) })
+        Some(Sides { ours: Known(ours), theirs: Known(theirs), has_revived: Cell::default() })
     }
 }

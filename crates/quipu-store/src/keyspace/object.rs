@@ -200,6 +200,7 @@ impl Object {
     /// Applies a change. Returns true if earlier entries may be in other cells now.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
         self.scalar.expect_change(author.dot, env.history);
+        self.scalar.check_old_bits(change, author, env.history);
         if change.writes() {
             self.begin(author.dot, env);
         }

@@ -4,7 +4,7 @@ use quipu_crdt::{NodeName, VersionVector};
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::races::note_edit_conflict;
+use super::races::{RaceKind, note_inexact};
 use super::sums::borrowed;
 use crate::causal::{Dot, History, interval};
 use crate::keyspace::EditConflict;
@@ -58,7 +58,7 @@ pub fn fold_edits(
         let me = history.id(store.me).node;
         let site = sites.find(|site| *site != me).unwrap_or(me);
         if is_new {
-            note_edit_conflict(&mut store.races, &key, site, now);
+            note_inexact(&mut store.races, RaceKind::Edit, &key, site, now);
         }
         // Two sites that wait for this write the same edits, so it does not matter which write wins.
         if changes.iter().all(|dot| is_at_present(*dot)) {

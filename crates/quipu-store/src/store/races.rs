@@ -78,15 +78,15 @@ pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIter
     note_members(store, key, Direction::Removed, members);
 }
 
-/// Counts a string whose edits could not be merged exactly with a change of a site.
-pub(super) fn note_edit_conflict(races: &mut Races, key: &[u8], site: NodeName, time: u64) {
-    races.found.add(&Sighting { kind: RaceKind::Edit, key: key_at(key), member: None, site, time });
+/// Counts a key that could not be merged exactly with the changes of a site.
+pub(super) fn note_inexact(races: &mut Races, kind: RaceKind, key: &[u8], site: NodeName, time: u64) {
+    races.found.add(&Sighting { kind, key: key_at(key), member: None, site, time });
 }
 
 /// Tells all sites that a transaction at the home has relied on a key, so that they find the plain writes which it
 /// has missed. A strong key has none.
 pub fn announce_watched(store: &mut Store, name: &[u8]) {
-    if store.format >= WATCHED_KEYS && store.homes.mode_of(key_at(name)) != Mode::Strong {
+    if store.format >= WATCHED_KEYS && store.homes.mode_of(name) != Mode::Strong {
         store.append(&Change::Watched { key: Bytes::new(name) });
     }
 }

@@ -11,8 +11,8 @@
 //! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of
 //! its change. An entry stays if both stores have it, or if the other store does not know its change. The
 //! result is nearly always what the frames would have given, but a store keeps no trace of a removed counter,
-//! so it is not exact. A merge therefore ends with a change that is in no frame: other sites can only reach
-//! the new version through a snapshot.
+//! so it is not exact. Each such key is reported as a race. A merge therefore ends with a change that is in no
+//! frame: other sites can only reach the new version through a snapshot.
 
 use std::borrow::Cow;
 
@@ -23,6 +23,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::flush::Recent;
 use super::homes::HomeMap;
+use super::races::{RaceKind, note_inexact};
 use super::save::Save;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History};
@@ -231,6 +232,11 @@ impl Store {
             other.add_chunk(&chunk)?;
         }
         self.history = other.history;
+        // A site that has written on one side only stands for that side in reports.
+        let differs = |(at, _): &(_, _)| sides.ours.of(*at) != sides.theirs.of(*at);
+        let me = self.id().node;
+        let mut writers = (0..).zip(self.history.ids()).filter(differs).map(|(_, id)| id.node);
+        let partner = writers.find(|site| *site != me).unwrap_or(me);
         self.write_format(other.format);
         self.homes.merge(other.homes, self.history.id(self.me));
         self.answers.merge(other.answers);
@@ -242,6 +248,9 @@ impl Store {
             let env = Env { history: &self.history, seed };
             self.keys.restore(&name, |ours| ours.merge(theirs, &sides, env));
             self.missing.note(&self.keys, &name);
+            if sides.has_revived.take() {
+                note_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
+            }
         }
         self.read_reserved();
         self.note_flush();

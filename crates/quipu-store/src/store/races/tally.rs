@@ -35,6 +35,8 @@ pub enum RaceKind {
     Edit,
     /// A transaction ran although a site had written a key that it watched.
     Watch,
+    /// A merge of snapshots has brought back increments that one site had removed.
+    Merge,
     /// Both sites deleted a key, and replied that it was there. Or one deleted a number that the other incremented.
     Delete,
     /// Both sites incremented a number, and replied with a sum that lacks the other's increment.
@@ -47,7 +49,7 @@ pub enum RaceKind {
 
 impl RaceKind {
     /// All kinds, beginning with those that are most likely to do harm.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 13] = [
         Self::Count,
         Self::Add,
         Self::Remove,
@@ -56,6 +58,7 @@ impl RaceKind {
         Self::Expiry,
         Self::Edit,
         Self::Watch,
+        Self::Merge,
         Self::Delete,
         Self::Increment,
         Self::Push,
@@ -73,6 +76,7 @@ impl RaceKind {
             Self::Expiry => "expiry",
             Self::Edit => "edit",
             Self::Watch => "watch",
+            Self::Merge => "merge",
             Self::Delete => "delete",
             Self::Increment => "increment",
             Self::Push => "push",

@@ -239,3 +239,24 @@ fn a_site_that_has_applied_an_edit_lacks_no_value() {
         assert_eq!((say(store, "GETRANGE k 1999 -1"), store.missing()), (bulk("xparistokyo"), Vec::new()));
     }
 }
+
+#[test]
+fn bits_that_outlive_the_deletion_by_a_restored_site_are_reported_and_equal_everywhere() {
+    let mut paris = store("paris", 1);
+    paris.settle(&[]);
+    say(&mut paris, "SETBIT k 1 1");
+    frames_of(&mut paris);
+    let mut copy = restored(&paris, "tokyo", 1);
+    say(&mut paris, "SETBIT k 2 1");
+    say(&mut copy, "DEL k");
+    let deletion = frames_of(&mut copy);
+    pass(&mut paris, &mut copy);
+    apply(&mut paris, &deletion);
+
+    fold_all(&mut paris).iter().for_each(|key| rewrite_string(&mut paris, key));
+    pass(&mut paris, &mut copy);
+
+    assert_eq!(paris.races.found.total(RaceKind::Edit), 1);
+    assert_eq!(say(&mut paris, "GET k"), say(&mut copy, "GET k"));
+    assert!(!paris.keys.has_edits());
+}

@@ -61,3 +61,27 @@ fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
         assert_eq!(say(&mut merged, "PFADD p new"), Reply::Integer(0));
     }
 }
+
+#[test]
+fn a_merge_reports_the_increments_that_it_brings_back() {
+    for (increment, removal, reports) in [
+        ("INCR k", "DEL k", 1),
+        ("HINCRBY k f 1", "HDEL k f", 1),
+        ("ZINCRBY k 1 m", "DEL k", 1),
+        ("INCR k", "INCR k", 0),
+        ("SADD k m", "DEL k", 0),
+    ] {
+        let [mut paris, mut tokyo] = pair();
+        say(&mut paris, increment);
+        pass(&mut paris, &mut tokyo);
+        for (store, line) in [(&mut paris, increment), (&mut tokyo, removal)] {
+            say(store, line);
+            frames_of(store);
+        }
+        for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
+            let mut merged = restored(one, "copy", 1);
+            merged.merge(other.snapshot()).unwrap();
+            assert_eq!(merged.races.found.total(crate::RaceKind::Merge), reports, "{increment}, {removal}");
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde_bytes::Bytes;
 
 use super::{DIGITS, Stock, StockFields, StockShare, beginning_of, name_of, share_of};
-use crate::causal::interval;
+use crate::causal::{Dot, interval};
 use crate::format::{GENERATIONS, REFUNDS};
 use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
@@ -181,11 +181,28 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     }
     generations.sort();
     // A generation begins only where there are no older shares, so these remain of a stock that was removed.
+    let has_older = generations.is_empty() && !is_remnant(store, name, &valid);
     let is_removed = |share: &mut StockShare| {
-        !(generations.contains(&share.generation) || generations.is_empty() && share.generation.is_empty())
+        !(generations.contains(&share.generation) || has_older && share.generation.is_empty())
     };
     let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, share| sum.saturating_add(share.count));
     Ok(StockFields { generations, valid, removed })
+}
+
+/// Returns true if the shares without a generation are what a removal has left of concurrent gifts. Both halves
+/// of a gift cancel out, and no site has a unit that it has added itself.
+fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
+    let older = || shares.iter().filter(|share| share.generation.is_empty());
+    let fields = store.keys.content(name).and_then(Content::part::<Fields>);
+    let has_added = |share: &StockShare| {
+        let is_own = |dot: Dot| store.history.id(dot.incarnation()).node.as_str() == share.site;
+        let counter = fields.and_then(|fields| fields.counter(share.name().as_bytes()));
+        counter.is_none_or(|counter| counter.parts().any(|(dot, sum)| is_own(dot) && sum > Number::ZERO))
+    };
+    store.format() >= REFUNDS
+        && older().any(|share| share.count < 0)
+        && older().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
+        && !older().any(has_added)
 }
 
 /// Returns the units that have left a share for sales which another site has made, too.

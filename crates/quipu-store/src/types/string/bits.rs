@@ -17,6 +17,7 @@ use super::field::BitField;
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, History, Known, Settled, Sides};
+use crate::types::Change;
 
 /// The change of one bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -281,6 +282,24 @@ impl Scalar {
             let string = bits.on(Some(&write)).into_owned();
             mark(&mut bits.marks, write.dot);
             (bits.old, bits.zeros) = (string, BTreeSet::new());
+        }
+    }
+
+    /// Notes a conflict if a change removes old bits, and its author had not seen all of them. That author was no
+    /// member. It removes only the bits that it had seen, and this store cannot tell which these are.
+    #[inline]
+    pub(crate) fn check_old_bits(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
+        let Some(bits) = self.bits().filter(|bits| !bits.is_old_seen(author)) else { return };
+        let removes = match change {
+            Change::Bit { at, digit, .. } => *digit != Digit::One && has(&bits.old, *at),
+            _ => change.removes_key(),
+        };
+        // Otherwise a snapshot already had the change.
+        let is_new =
+            bits.latest.iter().chain(&bits.marks).all(|dot| dot.number() <= history.known(dot.incarnation()));
+        if removes && is_new {
+            let involved: Vec<Dot> = bits.marks.iter().copied().chain([author.dot]).collect();
+            self.add_conflicts(&involved);
         }
     }
 

@@ -388,9 +388,14 @@ impl Scalar {
 
     /// Notes that another site doubts its value of this string.
     pub(crate) fn doubt_edits(&mut self) {
-        if let Some(log) = self.edits_mut() {
-            log.latest.iter().for_each(|dot| mark(&mut log.conflicts, *dot));
+        if let Some(latest) = self.edits().map(|log| log.latest.clone()) {
+            self.add_conflicts(&latest);
         }
+    }
+
+    pub(super) fn add_conflicts(&mut self, changes: &[Dot]) {
+        let log = self.more.get_or_insert_default().edits.get_or_insert_default();
+        changes.iter().for_each(|dot| mark(&mut log.conflicts, *dot));
     }
 
     /// Ends the conflicts of a string that no longer exists.

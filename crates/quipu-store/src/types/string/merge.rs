@@ -19,10 +19,10 @@ impl Scalar {
         let mut all = More { writes: writes.collect(), ..More::default() };
         all.writes.extend(merged_notes([self, other], &all.writes, sides));
         for increments in self.increments().iter().filter(|sum| !is_behind(sum.last, sides)) {
-            all.increments.extend(increments.merged(other, &sides.theirs));
+            all.increments.extend(increments.merged(other, &sides.theirs, sides));
         }
         for increments in other.increments().iter().filter(|sum| is_behind(sum.last, sides)) {
-            all.increments.extend(increments.merged(self, &sides.ours));
+            all.increments.extend(increments.merged(self, &sides.ours, sides));
         }
         sort(&mut all.increments);
         all.folded.extend(self.folded().iter().filter(|sum| sum.survives(other, &sides.theirs)).cloned());
@@ -105,9 +105,13 @@ impl Increments {
     /// Returns a sum's rest after the removals of a store that knows no more of its increments.
     ///
     /// That store keeps no trace of a fully removed sum. If that has grown meanwhile, all of it stays.
-    fn merged(&self, other: &Scalar, known: &Known) -> Option<Self> {
+    fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {
+            let removed = known.of(self.last.incarnation());
+            if self.first <= removed && self.removed.0 < removed && !known.has(self.last) {
+                sides.has_revived.set(true);
+            }
             return (!known.has(self.last)).then(|| self.clone());
         };
         let removed = if same.removed.0 > self.removed.0 { &same.removed } else { &self.removed };

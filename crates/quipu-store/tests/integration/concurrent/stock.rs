@@ -66,9 +66,7 @@ fn a_repeated_sale_counts_once() {
 
 /// Returns two sites that have each sold 2 of their 5 units for the same order.
 fn sold_twice() -> Sites {
-    let mut sites = Sites::of(FORMAT);
-    meet(&mut sites);
-    sites.call(0, "QUIPU.STOCK ADD k 10");
+    let mut sites = shops();
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.heal();
     for site in 0..2 {
@@ -104,6 +102,19 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
         sites.call(site, "QUIPU.STOCK ADD k 1");
         assert_eq!(shown(&mut sites).map(|(_, left)| left), [1, 1]);
     }
+}
+
+#[test]
+fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
+    let mut sites = shops_of(5);
+    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+
+    sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+    sites.call(1, "DEL k");
+
+    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    sites.call(1, "QUIPU.STOCK ADD k 3");
+    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
 }
 
 #[test]

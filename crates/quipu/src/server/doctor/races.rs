@@ -199,6 +199,10 @@ const fn explain(kind: RaceKind) -> &'static str {
             "A transaction ran after WATCH, although a plain write of a watched key had not reached the home in \
              time. The transaction may have acted on an outdated value, or replaced the write."
         }
+        RaceKind::Merge => {
+            "Two sites merged their snapshots. One had deleted, overwritten or expired a number that the other went \
+             on incrementing, so it still includes the increments from before. Check its value."
+        }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
              redeems a one-time token. Or one deleted a number that another incremented: only the increment \
