@@ -285,6 +285,10 @@ impl<'a> Content<'a> {
         if let Some(key) = key {
             put_text(bytes, key);
         }
+        if let Some(mark) = self.object().and_then(|object| object.put_refunded(bytes, history)) {
+            bytes[begin] = mark;
+            return;
+        }
         match self.visible_part().filter(|part| part.is_visible()) {
             Some(part) => bytes[begin] = part.put_rdb(bytes, history),
             None => put_text(bytes, &self.visible(history).to_bytes().unwrap_or_default()),

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::Keyspace;
 use super::object::Object;
 use crate::causal::{Dot, History};
-use crate::types::{Fields, Ids, Typed, Visible};
+use crate::number::parse_integer;
+use crate::types::{Fields, Ids, Scalar, Typed, Visible};
 
 /// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;
@@ -83,12 +84,36 @@ impl Object {
         visible
     }
 
+    /// Returns the units that return to the share of a stock, because another site has made the same sales.
+    pub(crate) fn refund(&self, share: &[u8]) -> i64 {
+        let Some(ids) = self.ids().filter(|ids| ids.excludes()) else { return 0 };
+        let shares: Vec<_> = self.part::<Fields>().into_iter().flat_map(Fields::counters).collect();
+
+        let excluded = ids.excluded(|dot| {
+            let (field, first) = oldest_sum_with(dot, shares.iter().map(|(field, sums)| (*field, &**sums)))?;
+            (field == share).then_some(first)
+        });
+        excluded.as_integer().map_or(0, i64::saturating_neg)
+    }
+
+    /// Appends a stock with its refunds in Redis's format, and returns its mark. Returns `None` without refunds.
+    pub(super) fn put_refunded(&self, bytes: &mut Vec<u8>, history: &History) -> Option<u8> {
+        self.ids().filter(|ids| ids.excludes())?;
+        let fields = Fields::of(self.visible_part()?)?;
+
+        let refunded = fields.pairs(history).map(|(field, value)| {
+            let units = parse_integer(&value).map(|units| units.saturating_add(self.refund(field)));
+            (field, units.map_or(value, |units| units.to_string().into_bytes().into()))
+        });
+        Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
+    }
+
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         // The ids of a stock belong to the increments of its shares.
         let shares = self.with_expired().filter_map(Self::part).flat_map(Fields::counters);
         let strings: Vec<_> =
             self.strings().cloned().chain(shares.map(|(_, share)| share.into_owned())).collect();
-        let sum_of = |dot| (0..).zip(&strings).find_map(|(at, string)| Some((at, string.sum_with(dot)?)));
+        let sum_of = |dot| oldest_sum_with(dot, (0..).zip(&strings));
         self.change_all_parts(|part| {
             if let Some(ids) = Ids::of_mut(part) {
                 ids.forget(now, is_over, &sum_of);
@@ -96,4 +121,12 @@ impl Object {
         });
         self.tidy();
     }
+}
+
+/// Returns the name of the counter to which an increment belongs, and the first number of its sum there. The sums
+/// of several shares of a stock can span one sale.
+fn oldest_sum_with<'a, N>(dot: Dot, counters: impl Iterator<Item = (N, &'a Scalar)>) -> Option<(N, u64)> {
+    counters
+        .filter_map(|(name, counter)| Some((name, counter.sum_with(dot)?)))
+        .min_by_key(|(_, first)| *first)
 }

@@ -12,6 +12,7 @@ use serde_bytes::Bytes;
 use super::expired::Expired;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::{Container, OVERHEAD};
+use crate::number::Number;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
@@ -259,9 +260,9 @@ impl Object {
 
                 self.apply_to_parts(change, author, mark, env);
             }
-            Change::Sale { key, share, by, sale } => {
+            Change::Sale { key, share, sale } => {
                 self.change_scalar_dyn(&Target::field(key, share), env, &|scalar| {
-                    scalar.increment(author.dot, sale.total.clone(), &(*by).into(), mark);
+                    scalar.increment(author.dot, sale.total.clone(), &Number::ZERO, mark);
                 });
                 self.apply_to_parts(&AnyChange::Ids(sale.clone()), author, mark, env);
             }

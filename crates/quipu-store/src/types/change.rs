@@ -154,9 +154,9 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         edit: Edit<&'a Bytes>,
     },
-    /// Increments the share of a stock by `by`, for a sale with an id. `sale` has the author's new sum, and the
-    /// increment of the whole stock, which does not count if another site has made the same sale. Since format 7.
-    Sale { key: &'a Bytes, share: &'a Bytes, by: i64, sale: IdChange },
+    /// Follows the decrements of a sale with an id. They return to `share` if another site has made the same sale.
+    /// `sale` has their total, and the author's unchanged sum in that share. Since format 7.
+    Sale { key: &'a Bytes, share: &'a Bytes, sale: IdChange },
     /// Names a key that a transaction in this frame has watched. It changes nothing. A site whose write of the key
     /// the author had not seen reports a race. Since format 7.
     Watched { key: &'a Bytes },

@@ -135,6 +135,23 @@ impl Fields {
         self.has_increments().then(|| self.iter()).into_iter().flatten()
     }
 
+    /// Appends fields with these values in Redis's format, and returns the mark of their type.
+    pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[(&[u8], Cow<'_, [u8]>)]) -> u8 {
+        let expiry = |name| self.expiry(name).filter(|until| *until != NEVER).map(real_expiry);
+        let first = pairs.iter().filter_map(|(name, _)| expiry(name)).min();
+        bytes.extend(first.into_iter().flat_map(u64::to_le_bytes));
+        put_number(bytes, pairs.len() as u64);
+        for (name, value) in pairs {
+            if let Some(first) = first {
+                // Expiries count from the first one, and 0 stands for none.
+                put_number(bytes, expiry(name).map_or(0, |until| until - first + 1));
+            }
+            put_text(bytes, name);
+            put_text(bytes, value);
+        }
+        if first.is_some() { mark::HASH_WITH_EXPIRIES } else { mark::HASH }
+    }
+
     /// The fields that have a value, with the values that readers see.
     pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         match self {
@@ -345,20 +362,7 @@ impl Part for Fields {
     }
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, history: &History) -> u8 {
-        let pairs: Vec<_> = self.pairs(history).collect();
-        let expiry = |name| self.expiry(name).filter(|until| *until != NEVER).map(real_expiry);
-        let first = pairs.iter().filter_map(|(name, _)| expiry(name)).min();
-        bytes.extend(first.into_iter().flat_map(u64::to_le_bytes));
-        put_number(bytes, pairs.len() as u64);
-        for (name, value) in &pairs {
-            if let Some(first) = first {
-                // Expiries count from the first one, and 0 stands for none.
-                put_number(bytes, expiry(name).map_or(0, |until| until - first + 1));
-            }
-            put_text(bytes, name);
-            put_text(bytes, value);
-        }
-        if first.is_some() { mark::HASH_WITH_EXPIRIES } else { mark::HASH }
+        self.put_pairs(bytes, &self.pairs(history).collect::<Vec<_>>())
     }
 
     fn memory(&self, history: &History, samples: usize) -> usize {

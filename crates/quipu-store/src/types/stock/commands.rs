@@ -1,6 +1,6 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
-use super::writes::{add_stock, give_stock, linked_directory, stock_at, take_stock};
+use super::writes::{add_stock, give_stock, linked_directory, note_sale, stock_at, take_stock};
 use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map};
 use crate::store::Store;
 use crate::types::counter::commands::once;
@@ -74,10 +74,11 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
         },
         _ => return Err(ErrorReply::MISUSE),
     };
-    if take_stock(store, key, count, id).is_none() {
+    if take_stock(store, key, count).is_none() {
         return Ok(None);
     }
     if let Some(id) = id {
+        note_sale(store, key, id, count);
         store.refresh(&sold);
         count_once(store, &sold, id, count);
     }

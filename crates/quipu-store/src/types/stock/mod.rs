@@ -14,7 +14,7 @@
 //!
 //! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
 //! remembers the [ids](super::counter::ids) of its sales. All sites exclude the same one of the two, so its units
-//! return to the share from which they came. That needs no further change, and no site can do it twice.
+//! return to a share of its site. That needs no further change, and no site can do it twice.
 //!
 //! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
 

@@ -11,7 +11,6 @@ use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
 use crate::store::Store;
-use crate::types::counter::commands::total_after;
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::hash::commands::{increment_field, pairs};
 use crate::types::{Change, Fields, Target};
@@ -67,35 +66,14 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
 }
 
 /// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
-/// `id` is that of a sale which a client may retry at another site.
-pub(crate) fn take_stock(
-    store: &mut Store,
-    name: &[u8],
-    mut count: i64,
-    id: Option<Digest>,
-) -> Option<Vec<(String, i64)>> {
-    let mut id = id.filter(|_| store.format() >= REFUNDS);
+pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
     let own = shares_for(store, name, count)?;
     store.refresh(name);
     let mut all = Vec::new();
     for share in own {
         let taken = share.count.min(count);
         if taken > 0 {
-            let field = share.name();
-            match id.take() {
-                // The first share gets all units back if the sale does not count.
-                Some(id) => {
-                    let total = total_after(store, Target::field(name, field.as_bytes()), &(-taken).into());
-                    let (key, share) = (Bytes::new(name), Bytes::new(field.as_bytes()));
-                    store.change(&Change::Sale {
-                        key,
-                        share,
-                        by: -taken,
-                        sale: IdChange { id, total, by: -count },
-                    });
-                }
-                None => increment_field(store, name, field.as_bytes(), Number::from(-taken)),
-            }
+            increment_field(store, name, share.name().as_bytes(), Number::from(-taken));
             all.push((share.generation, taken));
             count -= taken;
         }
@@ -104,10 +82,29 @@ pub(crate) fn take_stock(
     Some(all)
 }
 
+/// Notes the id of the sale that has just taken `count` units, so that they return if another site has made it too.
+pub(crate) fn note_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) {
+    if store.format() < REFUNDS {
+        return;
+    }
+
+    // A refund goes to the oldest sum that spans the sale. Extending that sum now keeps the refund in one share.
+    let valid = shares(store, name).unwrap_or_default().valid;
+    let sums = valid.iter().map(StockShare::name).filter_map(|field| {
+        let at = Target::field(name, field.as_bytes());
+        let sum = store.keys.content(name)?.own_increments(&at, store.me())?;
+        Some((sum, field))
+    });
+    if let Some((sum, field)) = sums.min_by_key(|(sum, _)| sum.first) {
+        let sale = IdChange { id, total: sum.total, by: -count };
+        store.change(&Change::Sale { key: Bytes::new(name), share: Bytes::new(field.as_bytes()), sale });
+    }
+}
+
 /// Moves units to another site's share. Returns false if that is not linked, or there are too few here.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else { return false };
-    let Some(taken) = take_stock(store, name, count, None) else { return false };
+    let Some(taken) = take_stock(store, name, count) else { return false };
     for (generation, count) in taken {
         increment_field(store, name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
     }
@@ -175,7 +172,8 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());
         } else {
-            let count = parse_integer(&value).unwrap_or(0).saturating_add(refund(store, name, field));
+            let refund = store.keys.object(name).map_or(0, |object| object.refund(field.as_bytes()));
+            let count = parse_integer(&value).unwrap_or(0).saturating_add(refund);
             valid.push(share_of(field, count).ok_or(ErrorReply::WRONG_TYPE)?);
         }
     }
@@ -203,15 +201,6 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
         && older().any(|share| share.count < 0)
         && older().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
         && !older().any(has_added)
-}
-
-/// Returns the units that have left a share for sales which another site has made, too.
-fn refund(store: &Store, name: &[u8], field: &str) -> i64 {
-    let Some(object) = store.keys.object(name) else { return 0 };
-    let Some(ids) = object.ids().filter(|ids| ids.excludes()) else { return 0 };
-    let share = object.part::<Fields>().and_then(|fields| fields.counter(field.as_bytes()));
-    let excluded = share.and_then(|share| ids.excluded(|dot| share.sum_with(dot)).as_integer());
-    excluded.map_or(0, i64::saturating_neg)
 }
 
 /// Writes the marker of a new generation, and returns its name.

@@ -95,6 +95,53 @@ fn a_sale_at_two_sites_takes_its_units_once() {
 }
 
 #[test]
+fn a_sale_between_two_gifts_is_refunded_once() {
+    let mut sites = shops();
+    sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+    sites.heal();
+
+    sites.call(0, "QUIPU.STOCK TAKE k 2 ID order:7");
+    for action in ["GIVE k 1 a", "TAKE k 2 ID order:7", "GIVE k 1 a"] {
+        sites.call(1, &format!("QUIPU.STOCK {action}"));
+    }
+
+    assert_eq!(shown(&mut sites), [(5, 8), (3, 8)]);
+}
+
+#[test]
+fn a_refund_stays_in_the_generation_from_which_it_is_sold() {
+    let mut sites = shops();
+    sites.call(0, "DEL k");
+    sites.heal();
+    for (site, count) in [(0, 6), (1, 2)] {
+        sites.call(site, &format!("QUIPU.STOCK ADD k {count}"));
+    }
+    sites.call(0, "QUIPU.STOCK GIVE k 3 b");
+    sites.heal();
+
+    for site in 0..2 {
+        sites.call(site, "QUIPU.STOCK TAKE k 3 ID order:7");
+    }
+
+    for here in (0..=5).rev() {
+        assert_eq!(shown(&mut sites), [(0, here), (here, here)]);
+        sites.call(1, "QUIPU.STOCK TAKE k 1");
+    }
+}
+
+#[test]
+fn a_dump_has_the_refunds() {
+    let mut sites = sold_twice();
+    sites.heal();
+    let Reply::Bulk(dump) = sites.call(0, "DUMP k") else { panic!("the key exists") };
+
+    let restore = [b"RESTORE".as_slice(), b"copy", b"0", &dump];
+    execute(&mut sites.stores[0], Database::STORED, &restore, &mut Replies::default());
+
+    assert_eq!(quipu_store::stock_of(&sites.stores[0], b"copy").left(), 8);
+}
+
+#[test]
 fn the_next_stock_gets_no_refund_of_a_removed_one() {
     for site in 0..2 {
         let mut sites = sold_twice();
