@@ -174,8 +174,8 @@ impl Site {
         requests.withdraw(number, Withdrawal::Cancelled, blocked, &mut self.store, &self.replica);
     }
 
-    /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end
-    /// from which it came. One moved to another list stays there, where programs look for unfinished work.
+    /// Puts back what a task has taken for a client that has gone. An element of a list returns to its
+    /// position. One moved to another list stays there, where programs look for unfinished work.
     /// Returns false if there is nothing to put back.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
         executor::put_back(task, reply, &mut self.store)

@@ -38,7 +38,7 @@ impl Class {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clients {
     Counters,
-    /// Mostly `APPEND` and `SETRANGE` of long strings.
+    /// Mostly `APPEND`, `SETRANGE` and `BITFIELD` on long strings. A third of the runs upgrade from patches to edits.
     Strings,
     /// Commands that a home decides.
     Homes,
@@ -250,6 +250,9 @@ fn play(world: &mut World) -> Result<(), String> {
                 world.watch();
             }
         }
+        if let Some(site) = world.edits_from.and_then(|first| step.checked_sub(first)) {
+            world.install_edits(site);
+        }
         let running = world.running();
         let Some(site) = world.rng.choice(running) else {
             (0..world.places.len()).for_each(|site| world.start(site));
@@ -387,6 +390,18 @@ impl World {
         self.crash(site);
         self.places[site].format = if is_new { OLDEST } else { FORMAT };
         self.start(site);
+    }
+
+    /// Gives a site that writes patches the current release, if the site exists. Clients go on during the switch.
+    fn install_edits(&mut self, site: usize) {
+        self.writes_patches = false;
+        let Some(place) = self.places.get_mut(site).filter(|place| place.format != FORMAT) else { return };
+
+        place.format = FORMAT;
+        if place.site.is_some() {
+            self.crash(site);
+            self.start(site);
+        }
     }
 
     /// Installs the newer release everywhere. Then all sites write the newer format.

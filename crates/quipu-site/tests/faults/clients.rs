@@ -6,7 +6,7 @@ use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::{Frame, Reply};
 
 use crate::classes::{Clients, Event};
-use crate::history::{Change, End, Operation, edited};
+use crate::history::{Change, End, Operation, TextEdit};
 use crate::sabotage::Sabotage;
 use crate::world::World;
 
@@ -248,9 +248,11 @@ impl World {
         let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
         let store = &self.site(site).store;
         let (seen, merges) = (store.version(), quipu_store::merges_edits(store));
-        let time = self.history.time_of_edit(&key, &seen, store.id(), store.now());
-        let edit = |from, part: String| {
-            if merges { Change::Edit { time, from, part } } else { Change::Text(edited(shown, from, &part)) }
+        let (author, now) = (store.id(), store.now());
+        let time = self.history.time_of_edit(&key, &seen, author, now);
+        let edit = |edit: TextEdit| {
+            let command = edit.command(&key);
+            (command, if merges { Change::Edit { time, edit } } else { Change::Text(edit.on(shown)) })
         };
         let (command, change) = match self.rng.u8(..12) {
             0 => (format!("DEL {key}"), Change::Clear(None)),
@@ -258,11 +260,9 @@ impl World {
                 let text = format!("{number}-").repeat(LONG / 2);
                 (format!("SET {key} {text}"), Change::Text(text))
             }
-            3..6 => {
-                let from = self.rng.usize(..LONG);
-                (format!("SETRANGE {key} {from} <{number}>"), edit(Some(from), format!("<{number}>")))
-            }
-            _ => (format!("APPEND {key} +{number}"), edit(None, format!("+{number}"))),
+            3..6 => edit(TextEdit::Overwrite { from: self.rng.usize(..LONG), part: format!("<{number}>") }),
+            6 | 7 => edit(TextEdit::Add { at: self.rng.usize(..2), by: self.rng.u8(1..64) }),
+            _ => edit(TextEdit::Append(format!("+{number}"))),
         };
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command:.40} -> {reply:?}"));

@@ -32,11 +32,10 @@ pub(crate) enum Change {
     Sketch(usize),
     /// Writes a string. With a patch, most of it is what its site showed.
     Text(String),
-    /// Writes a part of a string at a position, or appends it. Edits apply in the order of their times.
+    /// Changes a part of a string. Edits apply in the order of their times.
     Edit {
         time: u64,
-        from: Option<usize>,
-        part: String,
+        edit: TextEdit,
     },
     /// Writes a value at a place of a list. An element that was pushed to an end has its value as its place.
     Element {
@@ -308,24 +307,55 @@ fn long_string(alive: &[&Operation]) -> String {
     for one in alive {
         match &one.change {
             Change::Text(text) => written = written.max(Some((one.time, one.incarnation, text))),
-            Change::Edit { time, from, part } => edits.push(((*time, one.incarnation), *from, part)),
+            Change::Edit { time, edit } => edits.push(((*time, one.incarnation), edit)),
             _ => {}
         }
     }
     edits.sort_by_key(|(rank, ..)| *rank);
 
-    let edit = |text: Option<String>, (_, from, part): (_, _, &String)| {
-        Some(edited(text.unwrap_or_default(), from, part))
-    };
+    let edit = |text: Option<String>, (_, edit): (_, &TextEdit)| Some(edit.on(text.unwrap_or_default()));
     edits.into_iter().fold(written.map(|(_, _, text)| text.clone()), edit).unwrap_or_else(|| "-".to_owned())
 }
 
-/// Writes a part at a position of a text, or appends it.
-pub(crate) fn edited(mut text: String, from: Option<usize>, part: &str) -> String {
-    let from = from.unwrap_or(text.len());
-    text += &"\0".repeat((from + part.len()).saturating_sub(text.len()));
-    text.replace_range(from..from + part.len(), part);
-    text
+/// A change of a part of a string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TextEdit {
+    Append(String),
+    Overwrite {
+        from: usize,
+        part: String,
+    },
+    /// Adds to the low six bits of a byte, so that the text stays ASCII.
+    Add {
+        at: usize,
+        by: u8,
+    },
+}
+
+impl TextEdit {
+    pub(crate) fn command(&self, key: &str) -> String {
+        match self {
+            Self::Append(part) => format!("APPEND {key} {part}"),
+            Self::Overwrite { from, part } => format!("SETRANGE {key} {from} {part}"),
+            Self::Add { at, by } => format!("BITFIELD {key} INCRBY u6 {} {by}", 8 * at + 2),
+        }
+    }
+
+    /// Returns the edited text.
+    pub(crate) fn on(&self, mut text: String) -> String {
+        let (from, part) = match self {
+            Self::Append(part) => (text.len(), part.clone()),
+            Self::Overwrite { from, part } => (*from, part.clone()),
+            Self::Add { at, by } => {
+                let old = text.as_bytes().get(*at).copied().unwrap_or(0);
+                (*at, char::from((old & 0x40) | ((old + by) & 0x3f)).to_string())
+            }
+        };
+
+        text += &"\0".repeat((from + part.len()).saturating_sub(text.len()));
+        text.replace_range(from..from + part.len(), &part);
+        text
+    }
 }
 
 /// Returns the elements of a list in the order of their places. Of concurrent values at a place, the later is shown.

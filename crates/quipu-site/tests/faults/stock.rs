@@ -9,9 +9,13 @@ use quipu_store::{Replies, Reply, play, stock_of};
 use serde_bytes::ByteBuf;
 
 use crate::classes::Event;
+use crate::clients::text;
 use crate::world::{Place, World};
 
 const KEYS: [&str; 2] = ["xs0", "xs1"];
+
+/// A stock whose buyers retry their orders at any site.
+const RETRIED: &str = "xr";
 
 /// Everything that was added and sold.
 #[derive(Default)]
@@ -21,6 +25,9 @@ pub(crate) struct Escrow {
     unsaved: Vec<Sale>,
     /// The buyers that wait, by site and request.
     waiting: BTreeMap<(usize, u64), Buyer>,
+    /// The units that were added to [`RETRIED`], and the number of attempts to buy from it.
+    retried_units: i64,
+    attempts: i64,
 }
 
 /// Numbers of units.
@@ -83,6 +90,45 @@ impl World {
             3 => self.leave_shop(at),
             _ => self.buy(at, key, count),
         }
+        self.retry_order(at);
+    }
+
+    /// Tries one of the latest orders, which other sites may have served, or adds or moves units for them.
+    fn retry_order(&mut self, at: usize) {
+        let action = match self.rng.u8(..8) {
+            0 | 1 => {
+                self.escrow.retried_units += 6;
+                format!("ADD {RETRIED} 6")
+            }
+            2 | 3 => format!("GIVE {RETRIED} 2 s{}", self.rng.usize(..self.places.len())),
+            _ => {
+                self.escrow.attempts += 1;
+                let order = self.escrow.attempts / 4;
+                format!("TAKE {RETRIED} {} ID {order}", 1 + order % 3)
+            }
+        };
+
+        let reply = self.call(at, &format!("QUIPU.STOCK {action}"));
+        self.trace(|| format!("s{at}: {action} -> {reply:?}"));
+        if action.starts_with("ADD") {
+            self.sync(at);
+        }
+    }
+
+    /// Checks that the sold, left and lost units of [`RETRIED`] add up at every site.
+    fn check_retried(&mut self) -> Result<(), String> {
+        for at in self.running() {
+            let sold = text(self.call(at, &format!("GET {RETRIED}:sold")));
+            let sold: i64 = sold.map_or(0, |sold| sold.parse().expect("the key is a counter"));
+            let rest = stock_of(&self.site(at).store, RETRIED.as_bytes());
+
+            // A restored directory can lack additions.
+            let (total, added) = (sold + rest.left() + rest.lost, self.escrow.retried_units);
+            if total > added || total < added && self.class.event != Event::Backup {
+                return Err(format!("of {added} units, s{at} has sold {sold}, and has {rest:?}"));
+            }
+        }
+        Ok(())
     }
 
     fn buy(&mut self, at: usize, key: usize, count: i64) {
@@ -206,6 +252,7 @@ impl World {
     /// Sells everything that is left, and checks the sums.
     pub(crate) fn check_stocks(&mut self) -> Result<(), String> {
         self.serve_buyers()?;
+        self.check_retried()?;
         for (key, name) in KEYS.iter().enumerate() {
             let at = self.rng.usize(..self.places.len());
             // A buyer gets no answer if the site is filled meanwhile, and tries again.

@@ -62,8 +62,10 @@ pub(crate) struct World {
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
-    /// True if the sites run the last release in which `APPEND` and `SETRANGE` write patches.
+    /// True if new sites run the last release in which `APPEND` and `SETRANGE` write patches.
     pub(crate) writes_patches: bool,
+    /// The step from which these sites get the current release, if they do.
+    pub(crate) edits_from: Option<usize>,
     /// True once a site has merged two snapshots.
     pub(crate) has_merged: bool,
     /// The first wrong step that the final content does not show.
@@ -119,7 +121,8 @@ impl World {
             delays: BTreeMap::new(),
             twins: BTreeSet::new(),
             hopeless: None,
-            writes_patches: class.clients == Clients::Strings && seed.is_multiple_of(3),
+            writes_patches: class.clients == Clients::Strings && seed % 3 < 2,
+            edits_from: (class.clients == Clients::Strings && seed % 3 == 1).then_some(20),
             has_merged: false,
             problem: None,
             events: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
