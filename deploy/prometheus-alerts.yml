@@ -107,8 +107,8 @@ groups:
       - alert: QuipuRaces
         # The series of a prefix begins with its first race, which increase() does not see.
         expr: >-
-          increase(quipu_races_total{kind=~"count|add|remove|swap|revive|expiry"}[10m]) > 0
-          or (quipu_races_total{kind=~"count|add|remove|swap|revive|expiry"} > 0 unless quipu_races_total offset 10m)
+          increase(quipu_races_total{kind=~"count|add|remove|swap|revive|expiry|edit|watch|merge"}[10m]) > 0
+          or (quipu_races_total{kind=~"count|add|remove|swap|revive|expiry|edit|watch|merge"} > 0 unless quipu_races_total offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has races of the kind {{ $labels.kind }} on the key prefix {{ $labels.prefix }}"
