@@ -192,6 +192,7 @@ impl FuzzSite {
                 }
             }
             Message::MissingValue(key) => self.store.write_out(key),
+            Message::EditConflict(key) => quipu_store::doubt_string(&mut self.store, key),
             Message::Published { .. }
             | Message::Problem(_)
             | Message::Absent { .. }

@@ -86,7 +86,7 @@ pub(crate) const RANKED_EXPIRIES: u8 = 7;
 pub(crate) const REMOVED_UPDATES: u8 = 7;
 
 /// The first format in which concurrent edits of a string merge.
-pub(crate) const EDITS: u8 = 7;
+pub const EDITS: u8 = 7;
 
 /// The first format in which a stock gets back the units of a sale that two sites have made.
 pub(crate) const REFUNDS: u8 = 7;

@@ -104,7 +104,7 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, refuse_unknown, run};
-pub use format::{ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS};
+pub use format::{EDITS, ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
@@ -125,7 +125,7 @@ pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent,
     KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay,
-    SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, fold_edits, rewrite_string,
+    SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string, fold_edits, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;

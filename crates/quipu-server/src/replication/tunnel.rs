@@ -62,8 +62,10 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
         let (Some(there), Some(reply)) = (there, call.reply) else {
             // A read replica lacks a value, and gets it via the shared log. It asks again during a script.
-            if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
-                && !shard.global().script.is_paused()
+            if matches!(
+                Message::decode(&call.payload),
+                Some(Message::MissingValue(_) | Message::EditConflict(_))
+            ) && !shard.global().script.is_paused()
             {
                 shard.step(Input::Received(NodeName::new(""), &call.payload)).await?;
             }

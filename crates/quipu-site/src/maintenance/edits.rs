@@ -1,7 +1,7 @@
 //! Edited strings: the progress up to which their edits are folded, and the end of their conflicts.
 
 use quipu_crdt::NodeName;
-use quipu_store::{ChainReport, CommonProgress, Store, fold_edits, rewrite_string};
+use quipu_store::{ChainReport, CommonProgress, EDITS, Store, fold_edits, rewrite_string};
 use serde_bytes::Bytes;
 
 use crate::protocol::{MAX_CLOCK_SKEW, Message, SteadyTime};
@@ -38,11 +38,11 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
         CommonProgress { version: cx.store.version(), time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW) };
     let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old);
 
-    if cx.now.steady.since(*asked) >= ASK_EVERY {
+    if cx.store.format() >= EDITS && cx.now.steady.since(*asked) >= ASK_EVERY {
         *asked = cx.now.steady;
         for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
             let member = if members.contains(&site) { Some(site) } else { members.first().copied() };
-            member.into_iter().for_each(|member| cx.send(member, &Message::MissingValue(Bytes::new(&key))));
+            member.into_iter().for_each(|member| cx.send(member, &Message::EditConflict(Bytes::new(&key))));
         }
     }
 }

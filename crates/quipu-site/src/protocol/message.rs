@@ -161,6 +161,9 @@ pub enum Message<'a> {
         /// The number of the session.
         session: u64,
     },
+    /// A read replica could not merge the edits of the string under this key exactly. The receiver writes the
+    /// string anew for all. The request is repeated until then. Since format 7.
+    EditConflict(&'a Bytes),
 }
 
 /// A numbered message on its way to the leader. Unlike a link, that way can lose messages without ending.
@@ -229,9 +232,10 @@ impl<'a> Message<'a> {
         matches!(message, [22 | 25, ..])
     }
 
-    /// True for an encoded [`Message::MissingValue`] or [`Message::Absent`], which repeat and may be skipped.
+    /// True for an encoded [`Message::MissingValue`], [`Message::Absent`] or [`Message::EditConflict`], which
+    /// repeat and may be skipped.
     pub const fn is_periodic(message: &[u8]) -> bool {
-        matches!(message, [7 | 8, ..])
+        matches!(message, [7 | 8 | 26, ..])
     }
 
     /// Encodes a [`Message::Frame`] that shares the large values of the frame.
@@ -404,13 +408,17 @@ mod tests {
             (Message::ShardPublished { channel: bytes, payload: bytes }, Class::PubSub),
             (Message::Subscriptions { counts: Vec::new(), barrier: None }, Class::Request),
             (Message::MissingValue(bytes), Class::Request),
+            (Message::EditConflict(bytes), Class::Request),
             (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
             (requests, Class::Request),
         ] {
             let encoded = message.encode();
             assert_eq!(Class::of(&encoded), class);
             assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
-            let is_periodic = matches!(message, Message::MissingValue(_) | Message::Absent { .. });
+            let is_periodic = matches!(
+                message,
+                Message::MissingValue(_) | Message::Absent { .. } | Message::EditConflict(_)
+            );
             assert_eq!(Message::is_periodic(&encoded), is_periodic);
         }
     }

@@ -1,7 +1,7 @@
 //! Links: their beginning and end, what they send, and the part that each received message goes to.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::{AwaitedElection, OLDEST, Store, Voter, has_first_voters};
+use quipu_store::{AwaitedElection, OLDEST, Store, Voter, doubt_string, has_first_voters};
 use tracing::debug;
 
 use super::{Io, Site};
@@ -256,9 +256,11 @@ impl Site {
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
             Message::ReadKeys(keys) => cx.store.keys.note_read_elsewhere(&keys),
-            Message::MissingValue(key) if !cx.replica.is_loading() => cx.store.write_out(key),
+            Message::MissingValue(_) | Message::EditConflict(_) if cx.replica.is_loading() => {}
+            Message::MissingValue(key) => cx.store.write_out(key),
+            Message::EditConflict(key) => doubt_string(cx.store, key),
             // The host delivers published messages.
-            Message::MissingValue(_) | Message::Published { .. } | Message::ShardPublished { .. } => {}
+            Message::Published { .. } | Message::ShardPublished { .. } => {}
             Message::Requests { incarnation, version, before, requests } => {
                 let version = decode(version)?;
                 // An earlier incarnation has no clients any more.

@@ -68,6 +68,11 @@ pub fn fold_edits(
     quiet
 }
 
+/// Notes that a read replica may show another value of an edited string, so that it is written anew.
+pub fn doubt_string(store: &mut Store, key: &[u8]) {
+    store.keys.with_edits(key, &Scalar::doubt_edits);
+}
+
 /// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.
 pub fn rewrite_string(store: &mut Store, key: &[u8]) {
     match store.string(key).map(|string| string.map(std::borrow::Cow::into_owned)) {

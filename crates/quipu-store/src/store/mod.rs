@@ -68,7 +68,7 @@ use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
 use draft::{Draft, Feed};
-pub use edits::{CommonProgress, fold_edits, rewrite_string};
+pub use edits::{CommonProgress, doubt_string, fold_edits, rewrite_string};
 pub(crate) use events::EXPIRED;
 pub use events::{EventFilter, KeyEvent, KeyEvents};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};

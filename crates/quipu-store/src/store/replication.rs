@@ -545,9 +545,7 @@ impl Store {
     }
 
     /// Writes out the values of a key that only this store and others with the same patches have.
-    /// An edited string is [written anew](super::rewrite_string) later.
     pub fn write_out(&mut self, key: &[u8]) {
-        self.keys.with_edits(key, &Scalar::doubt_edits);
         for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
             self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&value) });
