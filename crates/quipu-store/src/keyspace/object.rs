@@ -260,10 +260,9 @@ impl Object {
 
                 self.apply_to_parts(change, author, mark, env);
             }
-            Change::Sale { key, share, sale } => {
-                self.change_scalar_dyn(&Target::field(key, share), env, &|scalar| {
-                    scalar.increment(author.dot, sale.total.clone(), &Number::ZERO, mark);
-                });
+            Change::Sale { key, share, sale: sale @ IdChange { total, .. } } => {
+                let extend = |it: &mut Scalar| it.increment(author.dot, total.clone(), &Number::ZERO, mark);
+                self.change_scalar_dyn(&Target::field(key, share), env, &extend);
                 self.apply_to_parts(&AnyChange::Ids(sale.clone()), author, mark, env);
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
@@ -282,9 +281,7 @@ impl Object {
                 });
             }
             Change::Edit { time, edit, .. } => {
-                self.edit_string(author.dot, env, &|scalar| {
-                    scalar.edit(author.dot, *time, edit, env.history)
-                });
+                self.edit_string(author.dot, env, &|it| it.edit(author.dot, *time, edit, env.history));
             }
             Change::Value { key, of: (incarnation, number), value } => {
                 if let Some(incarnation) = env.history.find(*incarnation) {

@@ -106,7 +106,9 @@ impl Editors {
         let mut model = old_store("model");
         let alive = self.alive(version).into_iter().filter(|command| command.line != "DEL k");
         let lines: Vec<_> = alive.map(|command| &command.line).collect();
-        lines.iter().for_each(|line| _ = say(&mut model, line));
+        for line in &lines {
+            say(&mut model, line);
+        }
         assert_eq!(say(store, "GET k"), say(&mut model, "GET k"), "seed {seed}: {lines:?}");
     }
 }
@@ -197,7 +199,9 @@ fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
 
         sites.heal();
         for store in &mut sites.stores {
-            fold_all(store).iter().for_each(|key| rewrite_string(store, key));
+            for key in fold_all(store) {
+                rewrite_string(store, &key);
+            }
             reported += store.races.found.total(RaceKind::Edit);
         }
         sites.heal();
@@ -253,7 +257,9 @@ fn bits_that_outlive_the_deletion_by_a_restored_site_are_reported_and_equal_ever
     pass(&mut paris, &mut copy);
     apply(&mut paris, &deletion);
 
-    fold_all(&mut paris).iter().for_each(|key| rewrite_string(&mut paris, key));
+    for key in fold_all(&mut paris) {
+        rewrite_string(&mut paris, &key);
+    }
     pass(&mut paris, &mut copy);
 
     assert_eq!(paris.races.found.total(RaceKind::Edit), 1);

@@ -276,7 +276,7 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let end = offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(ErrorReply::TOO_LONG)?;
     match u32::try_from(offset) {
         Ok(from) if merges_edits(store) => {
-            edit(store, args[0], Edit::Overwrite { from, bytes: Bytes::new(args[2]) })
+            edit(store, args[0], Edit::Overwrite { from, bytes: Bytes::new(args[2]) });
         }
         _ => write_part(store, args[0], offset, args[2]),
     }

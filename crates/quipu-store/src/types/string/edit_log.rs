@@ -231,9 +231,9 @@ impl EditLog {
     }
 
     /// Applies undone edits. The text must be built.
-    fn redo_while(&mut self, test: impl Fn(&LoggedEdit) -> bool) {
+    fn redo_while(&mut self, is_due: impl Fn(&LoggedEdit) -> bool) {
         let Some(text) = &mut self.text else { return };
-        while let Some(mut logged) = self.undone.pop_front_if(|logged| test(logged)) {
+        while let Some(mut logged) = self.undone.pop_front_if(|logged| is_due(logged)) {
             logged.undo = logged.edit.apply(text);
             self.applied.push_back(logged);
         }
@@ -365,7 +365,9 @@ impl Scalar {
         let new = || FoldedEdits { marks: Vec::new(), last: first.rank(), last_dot: first.dot, known: 0 };
         let folded = log.folded.get_or_insert_with(new);
         folded.known = history.all_known().iter().sum();
-        base.into_iter().for_each(|dot| mark(&mut folded.marks, dot));
+        for dot in base {
+            mark(&mut folded.marks, dot);
+        }
         (self.write, more.writes, more.bits) = (None, Vec::new(), None);
 
         while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
@@ -395,7 +397,9 @@ impl Scalar {
 
     pub(super) fn add_conflicts(&mut self, changes: &[Dot]) {
         let log = self.more.get_or_insert_default().edits.get_or_insert_default();
-        changes.iter().for_each(|dot| mark(&mut log.conflicts, *dot));
+        for dot in changes {
+            mark(&mut log.conflicts, *dot);
+        }
     }
 
     /// Ends the conflicts of a string that no longer exists.
