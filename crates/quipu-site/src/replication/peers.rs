@@ -71,7 +71,7 @@ impl Peers {
         }
         if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
             return refused(
-                "the sites belong to different clusters: start one with an empty data directory and --peer to join the other",
+                "the sites belong to different clusters: to join the other one without its present data, start a site with a new data directory and --peer",
             );
         }
         let (oldest, newest) = theirs.formats;

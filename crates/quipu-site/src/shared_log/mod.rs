@@ -50,7 +50,7 @@ pub(crate) use keepalive::KEEPALIVES;
 const DAMAGED: &str = "a damaged snapshot";
 
 const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
-    start the site with an empty data directory";
+    keep this data directory, which has writes that the log lacks, and start the site with a new one";
 
 /// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
 const GAP: u64 = 2000;
@@ -504,7 +504,7 @@ impl SharedLog {
         }
         Err(Reason::local(
             "the shared log belongs to another cluster: to keep this site's data, give the log another name at all sites \
-             that have it; to join the other cluster instead, start with an empty data directory",
+             that have it; to join the other cluster without this data, start with a new data directory",
         ))
     }
 

@@ -204,7 +204,9 @@ impl Site {
             return Err("a site cannot forget itself: ask another one");
         }
         if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
-            return Err("the site to forget is linked: stop it first");
+            return Err(
+                "the site to forget is linked: stop it first, and wait five seconds for its link to end",
+            );
         }
         if members::set_witness(&mut self.store, name, None) {
             return Ok(true);

@@ -22,6 +22,9 @@ pub(crate) use home::HomeCommand;
 const PATIENCE: Duration = Duration::from_mins(10);
 const LOOK: Duration = Duration::from_millis(100);
 
+/// Longest time for which the link to a stopped site can last. Sites end a link after five silent seconds.
+const LINK_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// List the sites (replicas) of a cluster.
 ///
 /// A site is a replica that accepts writes. Each line has a site's name, its address, and whether --server is connected
@@ -39,10 +42,13 @@ pub struct MembersCommand {
     access: Access,
 }
 
-/// Remove a site (replica) from the cluster permanently.
+/// Remove a site (replica) from the cluster.
 ///
-/// The other sites stop retaining their write-ahead log for it. Writes that only this site had are lost. To join again,
-/// it must start with an empty data directory.
+/// Stop the site first. The command waits up to ten seconds for its link to end. The other sites then stop retaining
+/// their write-ahead log for it.
+///
+/// Keep the site's data directory: it may hold writes that no other site has. If the site starts again with that
+/// directory, it rejoins the cluster with these writes.
 ///
 /// The removal of a voter of an elected home needs a majority of the voters. The command waits for that.
 #[derive(Args, Debug)]
@@ -124,7 +130,7 @@ impl MembersCommand {
 impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let site = &self.site;
-        if self.access.ask(&["QUIPU.FORGET", site])?.concat() == "0" {
+        if !self.remove()? {
             return Err(Exit::usage(format!("there is no site `{site}`; see `quipu members`")));
         }
         let failure = format!("{site} was removed from the members, but is still a voter");
@@ -134,6 +140,30 @@ impl ForgetCommand {
             say("fewer than three voters remain: the home is fixed until there is a third site or a witness");
         }
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Removes the site once its link has ended. Returns false if it is no member.
+    #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+    fn remove(&self) -> Result<bool, Exit> {
+        let (site, begin, mut line) = (&self.site, present(), LiveLine::new());
+        loop {
+            match self.access.call(&["QUIPU.FORGET", site]) {
+                Ok(reply) => {
+                    line.finish();
+                    return Ok(reply.concat() != "0");
+                }
+                Err(error) if !error.to_string().contains("is linked") => {
+                    return Err(Exit::usage(self.access.problem(&error)));
+                }
+                Err(_) if begin.elapsed() > LINK_TIMEOUT => {
+                    return Err(Exit::usage(format!("{site} is linked and still running: stop it first")));
+                }
+                Err(_) => {
+                    line.tell(|| format!("waiting for the link to {site} to end"));
+                    sleep(LOOK);
+                }
+            }
+        }
     }
 }
 

@@ -117,13 +117,6 @@ impl Trial {
             Operation::Move => cluster.quipu_at(&cluster.sites[0], "home tokyo"),
             Operation::Forget => {
                 let name = cluster.sites.remove(last).name;
-                // Through a shared log, only silence shows that a site is gone.
-                let is_linked = |members: String| {
-                    members.split("*[").any(|it| it.contains(name) && it.contains("\"linked\""))
-                };
-                wait_for("the end of the links", || {
-                    (!is_linked(cluster.call(cluster.sites[0].port, "QUIPU.MEMBERS"))).then_some(())
-                });
                 cluster.quipu_at(&cluster.sites[0], &format!("forget {name}"));
                 cluster.add_site("lima", "");
             }
