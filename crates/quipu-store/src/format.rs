@@ -96,3 +96,6 @@ pub(crate) const POPPED_POSITIONS: u8 = 7;
 
 /// The first format in which a home names the keys that a transaction has watched.
 pub(crate) const WATCHED_KEYS: u8 = 7;
+
+/// The first format in which the positions of sources have a mark, which keeps them from eviction.
+pub(crate) const SOURCE_MARKS: u8 = 7;

@@ -9,6 +9,7 @@ use super::fan_out::Routed;
 use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
+use crate::server::eviction::has_new_room;
 use crate::server::{Server, ServerHandle};
 use crate::shard::execute::WITNESS;
 use crate::shard::{Global, Shard};
@@ -42,8 +43,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         return Ok(Admission::Refuse(error));
     }
     if let Err(error) = check(server, shard, session, call) {
-        let (shard, global) = server.shard_mut(range)?;
-        return Ok(if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(error) });
+        return Ok(if has_new_room(server, range) { Admission::Wait } else { Admission::Refuse(error) });
     }
     if !command.has(flag::NO_AUTH)
         && let Some(error) = server.deny(session.client(), command, args, Occasion::Sent)

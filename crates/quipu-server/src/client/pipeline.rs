@@ -9,6 +9,7 @@ use super::transaction::borrowed;
 use super::wait_for::WaitFor;
 use crate::net::resp::{Request, parse, parse_array};
 use crate::server::Server;
+use crate::server::eviction::make_room;
 
 /// Replies are sent when they have grown to this size, even if more commands wait.
 pub(super) const OUTPUT: usize = 1 << 20;
@@ -62,9 +63,7 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
         if at >= SHARE {
             return (at, Stop::Yield);
         }
-        if let Ok((shard, global)) = server.shard_mut(fan_out::expected_range(server, session)) {
-            shard.make_room(global);
-        }
+        make_room(server, fan_out::expected_range(server, session));
         batch.read(&input[at..], session.is_authorized());
         if batch.ends.is_empty() {
             session.client().set_pending_input(input.len() - at);

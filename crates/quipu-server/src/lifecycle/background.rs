@@ -14,6 +14,7 @@ use super::start::OpenedShard;
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
+use crate::server::eviction::{enforce_maxmemory, holds_eviction};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::Shard;
 use crate::shard::saves::write_rdb;
@@ -124,12 +125,12 @@ async fn evict_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let wake = Rc::clone(shard.get()?.eviction_waker());
     loop {
         wake.notified().await;
-        if shard.with(|shard, global| shard.holds_eviction(global))? {
+        if holds_eviction(&shard.server().borrow()) {
             sleep(RETRY_INTERVAL).await;
         } else {
             yield_now().await;
         }
-        shard.with(Shard::enforce_maxmemory)?;
+        enforce_maxmemory(&mut shard.server().borrow_mut(), shard.range());
     }
 }
 

@@ -1,6 +1,6 @@
 //! The server: its shards, and everything that they and its clients share. Only one thread uses it.
 //!
-//! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
+//! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks. `eviction.rs`: `maxmemory`.
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
@@ -9,6 +9,7 @@
 //! `shard`, `slots`, `tasks`.
 
 mod configured_users;
+pub(crate) mod eviction;
 pub(crate) mod handle;
 pub(crate) mod quotas;
 mod replicated;
@@ -41,6 +42,7 @@ use crate::pubsub::tracking::TrackingMode;
 use crate::registry::Client;
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
+use eviction::EvictingRange;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use quotas::Quotas;
 use replicated::Merged;
@@ -66,6 +68,7 @@ pub(crate) struct Server {
     pub(crate) own_connections: mpsc::Sender<(UnixStream, String)>,
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
+    evicting: EvictingRange,
     merged: Merged,
     /// The configured users, for each range that has not taken them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
@@ -108,6 +111,7 @@ impl Server {
             startup,
             own_connections,
             stop: Rc::default(),
+            evicting: EvictingRange::default(),
             merged: Vec::new(),
             pending_users: BTreeMap::new(),
             sentinel: Sentinel::default(),
@@ -150,6 +154,7 @@ impl Server {
                     .notice("all sites in --peer are new, so this one has founded their cluster");
             }
         }
+        eviction::enforce_maxmemory(self, range);
         self.settle_users();
         if self.ranges.is_none() && !self.global.script.is_paused() {
             sentinel::tick(self);

@@ -280,7 +280,6 @@ impl Shard {
         self.expire_messages(global);
         self.free_lazily();
         self.release_for_others(global);
-        self.enforce_maxmemory(global);
         self.site.limit_replies(global.clients.ordinary_reply_limit(global.config.max_memory));
         self.sync_scripts(&global.config);
         self.log_disk_problems();

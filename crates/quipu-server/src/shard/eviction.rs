@@ -4,12 +4,13 @@
 //! continues between the turns of the clients. Commands that need memory wait for it, and all others are
 //! executed. They also wait while another thread frees removed values.
 //!
+//! `server/eviction.rs` chooses the range that evicts.
+//!
 //! The draft of an elected home never causes an eviction or a refusal: its copies are freed before either.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quipu_site::{Input, Refusal};
 use quipu_store::{Policy, SharedBytes};
@@ -21,9 +22,6 @@ use crate::clock;
 use crate::config::Config;
 use crate::metrics::process::allocated;
 use crate::pubsub::feed::Feed;
-
-/// The time after which an eviction yields to clients.
-const TIME_SLICE: Duration = Duration::from_micros(500);
 
 const WARNING_INTERVAL: u64 = 60_000;
 
@@ -85,10 +83,12 @@ pub(super) struct Eviction {
     share: Option<ExcludedShare>,
 }
 
-/// The result of removing keys.
-#[derive(PartialEq, Eq)]
-enum Room {
+/// The state of the memory, before or after removing keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Room {
     Enough,
+    /// Keys must be removed now.
+    Lacking,
     /// More keys can be removed, or removed ones are being freed.
     NotYet,
     /// No key may be removed.
@@ -128,33 +128,36 @@ impl Shard {
         (self.site.store.outbox.unsent_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
     }
 
-    #[inline]
-    pub(crate) fn make_room(&mut self, global: &mut Global) {
-        if global.config.max_memory > 0 && global.config.allocated.is_some() {
-            self.enforce_maxmemory(global);
-        }
-    }
-
-    /// Removes keys if memory is over the limit. Refuses commands that need memory if none can go.
-    pub(crate) fn enforce_maxmemory(&mut self, global: &mut Global) {
+    /// Compares the memory with the limit. Returns `None` while nothing may change.
+    pub(crate) fn measure_room(&mut self, global: &mut Global) -> Option<Room> {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
         if global.script.is_paused() || self.site.is_loading() {
-            return;
+            return None;
         }
+
         self.free_lazily();
         // Another thread can end between the two checks, so their order matters.
         let is_freeing = self.is_freeing();
-        let is_over = self.is_over(global) && self.is_over_without_draft(global);
-        let room = match (is_freeing || is_over && awaits_releases(global), is_over) {
-            (_, false) => Room::Enough,
-            (true, true) => Room::NotYet,
-            (false, true) => {
-                let begin = global.latency.begin();
-                let room = self.evict(global);
-                global.latency.end("eviction-cycle", begin, self.site.store.now());
-                room
-            }
-        };
+        if !(self.is_over(global) && self.is_over_without_draft(global)) {
+            return Some(Room::Enough);
+        }
+
+        // The range that evicts measures the memory again.
+        self.share_excluded_memory(global);
+        Some(if is_freeing || awaits_releases(global) {
+            Room::NotYet
+        } else if !self.has_eviction() {
+            Room::Full
+        } else if self.wal.disk().has_problem() {
+            // The WAL could not take the removals. Writes are refused for that reason.
+            Room::Enough
+        } else {
+            Room::Lacking
+        })
+    }
+
+    /// Lets the commands that need memory run, wait or fail.
+    pub(crate) fn note_room(&mut self, global: &mut Global, room: Room) {
         self.eviction.is_behind = room == Room::NotYet;
         if self.eviction.is_behind {
             self.eviction.wake.notify_one();
@@ -205,15 +208,6 @@ impl Shard {
         &self.eviction.wake
     }
 
-    /// Returns true if memory was full, and the commands since then have made room.
-    #[cold]
-    pub(crate) fn has_new_room(&mut self, global: &mut Global) -> bool {
-        self.is_full() && {
-            self.enforce_maxmemory(global);
-            !self.is_full()
-        }
-    }
-
     /// Returns true if this site evicts keys when its memory is full.
     pub(crate) fn may_evict(&self, config: &Config) -> bool {
         config.max_memory > 0 && self.site.store.eviction.policy().0 != Policy::None
@@ -228,7 +222,7 @@ impl Shard {
         }
     }
 
-    fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.site.refusal(true) == Some(Refusal::Full)
     }
 
@@ -251,30 +245,38 @@ impl Shard {
         max > 0 && excess > 0 && excess > copies().unwrap_or(0)
     }
 
-    fn evict(&mut self, global: &Global) -> Room {
-        // A snapshot needs its memory only for a while, and an evicted key is gone at all sites.
-        if self.site.store.eviction.policy().0 == Policy::None || self.site.is_receiving_snapshot() {
-            return Room::Full;
-        }
-        if self.wal.disk().has_problem() {
-            // The WAL could not take the removals. Writes are refused for that reason.
-            return Room::Enough;
-        }
+    /// Returns true if the policy removes keys now. A snapshot needs its memory only for a while, and an evicted
+    /// key is gone at all sites.
+    fn has_eviction(&self) -> bool {
+        self.site.store.eviction.policy().0 != Policy::None && !self.site.is_receiving_snapshot()
+    }
+
+    /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
+    pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
+        let is_able = self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_problem();
+        is_able.then(|| self.site.store.eviction_rank()).flatten()
+    }
+
+    /// Removes a few keys, or fewer if that suffices.
+    pub(crate) fn evict(&mut self, global: &Global) -> Room {
         // The commit writes the removals.
         self.request_commit();
-        let begin = clock::instant();
-        while begin.elapsed() < TIME_SLICE && !self.holds_eviction(global) {
-            for _ in 0..KEYS_PER_CHECK {
-                let Some(name) = self.site.store.evict() else { return Room::Full };
-                self.site.store.raise('e', "evicted", &name);
-                self.publish_events(global);
-                self.free_lazily();
-                if !self.is_over(global) {
-                    return Room::Enough;
-                }
-            }
-        }
-        Room::NotYet
+        let room = (0..KEYS_PER_CHECK).find_map(|_| self.evict_one(global));
+        self.share_excluded_memory(global);
+        room.unwrap_or(Room::NotYet)
+    }
+
+    /// Removes a key. Returns `None` if the next one should follow.
+    fn evict_one(&mut self, global: &Global) -> Option<Room> {
+        let store = &mut self.site.store;
+        let Some(name) = store.evict() else {
+            return Some(if store.eviction.is_searching(&store.keys) { Room::NotYet } else { Room::Full });
+        };
+
+        store.raise('e', "evicted", &name);
+        self.publish_events(global);
+        self.free_lazily();
+        (!self.is_over(global)).then_some(Room::Enough)
     }
 
     /// Returns true while keys stay despite full memory: some is being freed, or clients are paused.

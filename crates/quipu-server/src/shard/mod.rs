@@ -14,7 +14,7 @@
 mod backlog;
 mod commit;
 pub(crate) mod election;
-mod eviction;
+pub(crate) mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
 mod home_health;

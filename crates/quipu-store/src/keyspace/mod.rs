@@ -657,6 +657,14 @@ impl Keyspace {
         self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
     }
 
+    /// Returns the expiry and the cell of the key that expires after another one, or of the first.
+    pub(crate) fn expiring_after(&self, other: Option<(u64, u32)>) -> Option<(u64, u32)> {
+        self.expiries
+            .range((other.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .next()
+            .copied()
+    }
+
     /// Returns the allocated memory that the next keys will use: that of removed ones, and what is reserved.
     pub fn spare_memory(&self) -> usize {
         self.table.spare() + self.contents.spare()

@@ -7,12 +7,17 @@
 //!
 //! The candidates are found as in Redis. A few random keys are looked at for each eviction, and the best ones
 //! so far are remembered. This comes close to the true order, and needs no list of all keys.
+//!
+//! No policy removes the position of a source of events, which would then count again. The ids of increments
+//! outlive their counter. If random keys are all protected, a sweep finds the remaining ones.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::database::RESERVED;
-use crate::keyspace::{Keyspace, Measure, NEVER};
+use crate::keyspace::{Content, Keyspace, Measure, NEVER};
+use crate::types::SourceMarks;
+use crate::types::counter::source::is_of_outbox;
 use EvictionOrder::{Expiry, Idle, Random, Rare};
 
 /// Number of candidates that are remembered.
@@ -20,6 +25,9 @@ const POOL: usize = 16;
 
 /// Number of random keys that are looked at until one of them can be removed.
 const LOOKS: usize = 32;
+
+/// Number of keys that the sweep looks at in one step.
+const SWEPT: usize = 256;
 
 /// The keys that may be removed when memory is full. The names are those of Redis's `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,17 +90,21 @@ pub struct EvictionPool {
     samples: usize,
     /// The rank and the cell of the next keys to remove, the first of them at the end.
     pool: Vec<(u32, u32)>,
+    /// The expiry and the cell of the key that the sweep has looked at last. The expiry is 0 if all keys can go.
+    swept: Option<(u64, u32)>,
+    /// The number of keys that the sweep has looked at since the last candidate.
+    misses: usize,
 }
 
 impl Default for EvictionPool {
     fn default() -> Self {
-        Self { policy: Policy::None, samples: 5, pool: Vec::new() }
+        Self::new(Policy::None, 5)
     }
 }
 
 impl EvictionPool {
     pub(super) fn new(policy: Policy, samples: usize) -> Self {
-        Self { policy, samples: samples.max(1), pool: Vec::new() }
+        Self { policy, samples: samples.max(1), pool: Vec::new(), swept: None, misses: 0 }
     }
 
     /// Returns the policy, and the number of keys that are looked at for each one that is removed.
@@ -110,15 +122,75 @@ impl EvictionPool {
         }
     }
 
-    /// Returns the cell of the next key to remove, if the policy allows any.
+    /// Returns true if the next attempts can find a key to remove, although the last one has not.
+    pub fn is_searching(&self, keys: &Keyspace) -> bool {
+        self.misses < self.sweep_length(keys)
+    }
+
+    /// Returns the cell of the next key to remove, if one is found.
     pub(super) fn choose(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
-        match self.policy {
-            Policy::None => None,
-            Policy::Expiring(_) if keys.expiring() == 0 => None,
+        let found = match self.policy {
+            Policy::None => return None,
+            Policy::Expiring(_) if keys.expiring() == 0 => return None,
             Policy::All(Random) | Policy::Expiring(Random) => self.sample(keys, rng),
-            Policy::Expiring(Expiry) => keys.next_to_expire(0).find(|cell| self.may_evict(keys, *cell)),
+            Policy::Expiring(Expiry) => {
+                keys.next_to_expire(0).take(LOOKS).find(|cell| self.may_evict(keys, *cell))
+            }
             Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
+        };
+
+        let cell = found.or_else(|| self.sweep(keys))?;
+        self.misses = 0;
+        Some(cell)
+    }
+
+    /// Returns the rank of the next key to remove, which can be compared between stores. The lowest goes first.
+    pub(super) fn next_rank(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u64> {
+        let (Policy::All(order) | Policy::Expiring(order)) = self.policy else { return None };
+        let Some(cell) = self.choose(keys, rng) else { return self.is_searching(keys).then_some(u64::MAX) };
+        let (name, content) = keys.at(cell)?;
+        if matches!(order, Idle | Rare) && self.pool.len() < POOL {
+            self.pool.push((keys.rank(cell), cell));
         }
+
+        Some(match order {
+            Idle => keys.now().saturating_sub(keys.idle(name)),
+            Rare => keys.frequency(name).into(),
+            Expiry => content.expiry(),
+            // A store with more keys is chosen more often.
+            Random => rng.u64(..) / self.sweep_length(keys).max(1) as u64,
+        })
+    }
+
+    /// Returns the number of places in one round of the sweep.
+    fn sweep_length(&self, keys: &Keyspace) -> usize {
+        match self.policy {
+            Policy::None => 0,
+            Policy::All(_) => keys.end() as usize,
+            Policy::Expiring(_) => keys.expiring(),
+        }
+    }
+
+    /// Looks at the next keys in a fixed order, and returns the first that may be removed.
+    fn sweep(&mut self, keys: &Keyspace) -> Option<u32> {
+        let after = |swept: Option<(u64, u32)>| match self.policy {
+            Policy::All(_) => {
+                let next = swept.map_or(0, |(_, cell)| cell + 1);
+                (next < keys.end()).then_some((0, next))
+            }
+            _ => keys.expiring_after(swept),
+        };
+
+        let mut swept = self.swept;
+        let mut places = (0..SWEPT.min(self.sweep_length(keys))).filter_map(|_| {
+            swept = after(swept).or_else(|| after(None));
+            swept
+        });
+        let found = places.find(|(_, cell)| self.may_evict(keys, *cell));
+
+        self.swept = swept;
+        self.misses = self.misses.saturating_add(SWEPT);
+        found.map(|(_, cell)| cell)
     }
 
     /// Returns the first candidate after a few further keys were looked at.
@@ -169,16 +241,21 @@ impl EvictionPool {
         keys.at(cell).is_some_and(|(name, content)| {
             let expiry = content.expiry();
             let is_chosen = expiry != NEVER || matches!(self.policy, Policy::All(_));
-            is_chosen && expiry > keys.now() && content.is_alive() && name != RESERVED
+            let is_protected = || name == RESERVED || is_of_outbox(name) || is_source(content);
+            is_chosen && expiry > keys.now() && content.is_alive() && !is_protected()
         })
     }
+}
+
+fn is_source(content: Content<'_>) -> bool {
+    content.object().is_some_and(|object| object.part::<SourceMarks>().is_some())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Store;
-    use crate::testing::{old_store, say};
+    use crate::testing::{bulk, old_store, pass, restored, say, say_all, store_at};
+    use crate::{Reply, Store};
 
     fn store(policy: &str) -> Store {
         let mut store = old_store("s");
@@ -219,6 +296,73 @@ mod tests {
                 let old = evicted[..300].iter().filter(|key| **key < 600).count();
                 assert!(old > 270, "{old}");
             }
+        }
+    }
+
+    /// Evicts until the store has no further key to remove, and returns the number of keys.
+    fn evict_all(store: &mut Store, policy: Policy) -> usize {
+        store.set_policy(policy, 5);
+        let mut count = 0;
+        loop {
+            match store.evict() {
+                Some(_) => count += 1,
+                None if store.eviction.is_searching(&store.keys) => {}
+                None => return count,
+            }
+        }
+    }
+
+    #[test]
+    fn no_policy_at_any_site_lets_an_event_count_again() {
+        for (name, policy) in &NAMES[1..] {
+            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, 1_000_000));
+            for source in ["topic", "quipu:source:page"] {
+                say_all(
+                    &mut paris,
+                    &format!("QUIPU.FROM {source} 6; QUIPU.FROM {source} 7; EXPIRE {source} 50"),
+                );
+            }
+            say_all(&mut paris, "QUIPU.INCRBY likes 1 ID a; EXPIRE likes 60; SET cached 7 EX 60");
+            pass(&mut paris, &mut tokyo);
+            let copy = restored(&paris, "copy", 1);
+
+            for mut store in [paris, tokyo, copy] {
+                store.set_time(1_000_000);
+                assert_eq!(evict_all(&mut store, *policy), 2, "{name}");
+                assert_eq!(say(&mut store, "QUIPU.FROM topic"), bulk("7"), "{name}");
+                assert_eq!(say(&mut store, "QUIPU.FROM quipu:source:page 7"), Reply::Null, "{name}");
+                assert_eq!(say(&mut store, "QUIPU.INCRBY likes 1 ID a"), Reply::Integer(0), "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_mark_of_a_source_goes_with_its_position() {
+        for removal in ["DEL topic", "PEXPIRE topic 1", "SET topic text", "RENAME topic other", "FLUSHALL"] {
+            let mut store = store_at("paris", 1, 1_000_000);
+            say_all(&mut store, &format!("QUIPU.FROM topic 7; {removal}"));
+            store.set_time(1_010_000);
+            store.take_frames().for_each(drop);
+            store.expire(0, store.now(), &store.version(), 10);
+            evict_all(&mut store, Policy::All(Idle));
+            assert_eq!(store.keys.remembered(), 0, "{removal}");
+        }
+    }
+
+    #[test]
+    fn an_older_format_gets_no_marks() {
+        let mut store = old_store("paris");
+        say(&mut store, "QUIPU.FROM topic 7");
+        assert!(!is_source(store.keys.content(b"topic").unwrap()));
+    }
+
+    #[test]
+    fn few_keys_are_found_among_many_protected_ones() {
+        let mut store = store_at("paris", 1, 1_000_000);
+        (0..3000).for_each(|key| _ = say(&mut store, &format!("SET quipu:source:{key} 1 EX 50")));
+        for (name, policy) in &NAMES[1..] {
+            (0..3).for_each(|key| _ = say(&mut store, &format!("SET {key} v EX 60")));
+            assert_eq!(evict_all(&mut store, *policy), 3, "{name}");
         }
     }
 

@@ -226,7 +226,12 @@ impl Store {
         self.keys.measure_uses(self.eviction.measure());
     }
 
-    /// Removes a key that the policy allows, and returns its stored name. Returns `None` if there is none.
+    /// Returns the rank of the next key that the policy removes. Of several stores, the lowest should evict.
+    pub fn eviction_rank(&mut self) -> Option<u64> {
+        self.eviction.next_rank(&self.keys, &mut self.rng)
+    }
+
+    /// Removes a key that the policy allows, and returns its stored name. Returns `None` if none is found.
     pub fn evict(&mut self) -> Option<Vec<u8>> {
         let cell = self.eviction.choose(&self.keys, &mut self.rng)?;
         let name = self.keys.at(cell)?.0.to_vec();

@@ -45,6 +45,7 @@ use crate::collections::Container;
 use change::FieldSum;
 pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, SeenSums, Target};
 pub(crate) use counter::ids::Ids;
+pub(crate) use counter::source::SourceMarks;
 pub(crate) use hash::{FieldTimes, Fields};
 pub(crate) use hll::HllShares;
 pub(crate) use list::List;
@@ -71,6 +72,7 @@ macro_rules! with_types {
             Stream(Stream) = "stream",
             Ids(Ids) = "string",
             State(Generations) = "state",
+            Source(SourceMarks) = "string",
             #[cfg(test)]
             Notes(Notes) = "notes",
         }

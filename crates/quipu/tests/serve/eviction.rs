@@ -88,3 +88,23 @@ fn room_that_the_log_keeps_for_later_does_not_count() {
     site.client().pipeline(&lines);
     wait_for("the sync", || (metric(&mut client, "used_memory") < before + 100_000).then_some(()));
 }
+
+#[test]
+fn a_range_without_old_keys_gets_the_memory_of_the_others() {
+    let site = Site::start("paris", "--ranges 2 --maxmemory 12 --maxmemory-policy allkeys-lru");
+    let mut client = site.client();
+    let value = "v".repeat(5000);
+    // The tags are of the second and of the first range.
+    for (tag, keys) in [("foo", 3000), ("bar", 500)] {
+        for batch in 0..keys / 100 {
+            let lines: Vec<String> =
+                (0..100).map(|key| format!("SET {{{tag}}}{batch}:{key} {value}")).collect();
+            assert!(client.pipeline(&lines).iter().all(|reply| reply == "+OK"), "{tag} {batch}");
+        }
+    }
+
+    let newest: Vec<String> =
+        (0..500).map(|key| format!("EXISTS {{bar}}{}:{}", key / 100, key % 100)).collect();
+    let kept = client.pipeline(&newest).iter().filter(|reply| *reply == ":1").count();
+    assert!(site.info("evicted_keys") > 500 && kept > 450, "{kept}");
+}

@@ -12,6 +12,7 @@ use crate::client::session::Session;
 use crate::migration::import::destination;
 use crate::migration::state::MAX_RELEASED;
 use crate::server::Server;
+use crate::server::eviction::has_new_room;
 use crate::shard::Global;
 use crate::slots::slot;
 
@@ -120,8 +121,9 @@ fn run_call(
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
     server.deny(session.client(), command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
+    has_new_room(server, range);
     let (shard, global) = server.shard_mut(range)?;
-    if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {
+    if shard.refusal(&global.config, true, command.grows).is_some() {
         shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
     }
     let result = call.run(&mut shard.site.store, database);

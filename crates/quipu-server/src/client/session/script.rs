@@ -15,6 +15,7 @@ use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
 use crate::registry::Client;
+use crate::server::eviction::has_new_room;
 use crate::server::users::AclCheck;
 use crate::server::{Server, ShardMoved};
 use crate::shard::script::gauges;
@@ -175,9 +176,9 @@ impl Session {
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
-            shard.has_new_room(global);
+            has_new_room(server, range);
         }
-        let mut script = Script::begin(&mut shard.site.store, command, &args[1..])?;
+        let mut script = Script::begin(server.store_mut(range)?, command, &args[1..])?;
         let mut caller = self.caller(server, range)?;
         if self.transaction.is_running() {
             script.run_at_once(&mut caller, &mut self.out);

@@ -7,14 +7,15 @@
 use serde_bytes::Bytes;
 
 use super::{total_after, whole_sum};
-use crate::format::IDS;
+use crate::format::{IDS, SOURCE_MARKS};
 use crate::keyspace::Object;
 use crate::number::parse_integer;
 use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::counter::source::{MarkSource, is_of_outbox};
 use crate::types::string::writes::claim;
-use crate::types::{AnyChange, Change, Ids, Kind, Target};
+use crate::types::{AnyChange, Change, Ids, Kind, SourceMarks, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -80,8 +81,13 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     if parse_position(position)? <= last || previous != last {
         return reply(out, Null);
     }
-    store.refresh(args[0]);
-    claim(store, args[0], position, false);
+
+    let key = args[0];
+    store.refresh(key);
+    claim(store, key, position, false);
+    if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
+        store.make(&Change::Part { key: Bytes::new(key), change: AnyChange::Source(MarkSource) });
+    }
     reply(out, OK)
 }
 
@@ -95,5 +101,10 @@ fn parse_position(text: &[u8]) -> Result<SourcePosition> {
 
 impl Portable for Ids {
     /// Readers never see the ids, so a copy has none.
+    fn copy_to(&self, _: &mut Store, _: &[u8]) {}
+}
+
+impl Portable for SourceMarks {
+    /// A copy is an ordinary string until it is used as a source.
     fn copy_to(&self, _: &mut Store, _: &[u8]) {}
 }

@@ -1,0 +1,102 @@
+//! `maxmemory` for the whole server. Its ranges share one limit, so any of them can evict for the others.
+
+use std::time::Duration;
+
+use super::{Server, Shards};
+use crate::clock;
+use crate::shard::Shard;
+use crate::shard::eviction::Room;
+
+/// The time after which an eviction yields to clients.
+const TIME_SLICE: Duration = Duration::from_micros(500);
+
+/// The choice of the range that evicts.
+///
+/// The latest choice is compared with one other range at a time. It thus stays with the range whose keys the
+/// policy removes first, and its cost does not grow with the number of ranges.
+#[derive(Default)]
+pub(super) struct EvictingRange {
+    range: u16,
+    /// The position of the shard that was compared last.
+    rival: usize,
+}
+
+impl EvictingRange {
+    /// Returns `None` if no range has a key to remove.
+    fn choose(&mut self, shards: &mut Shards) -> Option<u16> {
+        if !shards.has_several() {
+            return Some(shards.first().range());
+        }
+
+        let ranked = |shard: &mut Shard| Some((shard.eviction_rank()?, shard.range()));
+        let count = shards.iter().count();
+        let latest = shards.get_mut(self.range).and_then(ranked);
+        let rival = (0..count).find_map(|_| {
+            self.rival = (self.rival + 1) % count;
+            shards.iter_mut().nth(self.rival).filter(|shard| shard.range() != self.range).and_then(ranked)
+        });
+
+        (_, self.range) = latest.into_iter().chain(rival).min()?;
+        Some(self.range)
+    }
+}
+
+/// Prepares a range for commands.
+#[inline]
+pub(crate) fn make_room(server: &mut Server, range: u16) {
+    if server.global.config.max_memory > 0 && server.global.config.allocated.is_some() {
+        enforce_maxmemory(server, range);
+    }
+}
+
+/// Returns true if the memory was full for a range, and the commands since then have made room.
+#[cold]
+pub(crate) fn has_new_room(server: &mut Server, range: u16) -> bool {
+    let is_full = |server: &Server| server.shards.get(range).is_some_and(Shard::is_full);
+    is_full(server) && {
+        enforce_maxmemory(server, range);
+        !is_full(server)
+    }
+}
+
+/// Removes keys if memory is over the limit. If none can go, the range refuses commands that need memory.
+pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
+    let room = match server.shard_mut(range).ok().and_then(|(shard, global)| shard.measure_room(global)) {
+        Some(Room::Lacking) => {
+            let begin = server.global.latency.begin();
+            let room = evict(server);
+            let now = server.now();
+            server.global.latency.end("eviction-cycle", begin, now);
+            room
+        }
+        Some(room) => room,
+        None => return,
+    };
+
+    if let Ok((shard, global)) = server.shard_mut(range) {
+        shard.note_room(global, room);
+    }
+}
+
+/// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
+pub(crate) fn holds_eviction(server: &Server) -> bool {
+    server.shards.iter().any(|shard| shard.holds_eviction(&server.global))
+}
+
+fn evict(server: &mut Server) -> Room {
+    let begin = clock::instant();
+    while begin.elapsed() < TIME_SLICE && !holds_eviction(server) {
+        let Server { shards, global, evicting, .. } = server;
+        let has_several = shards.has_several();
+        let Some(shard) = evicting.choose(shards).and_then(|range| shards.get_mut(range)) else {
+            return Room::Full;
+        };
+
+        match shard.evict(global) {
+            Room::Enough => return Room::Enough,
+            Room::Full if !has_several => return Room::Full,
+            _ => {}
+        }
+    }
+    Room::NotYet
+}
