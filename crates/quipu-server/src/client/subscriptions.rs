@@ -64,6 +64,9 @@ impl Subscriptions {
         }
         let mut change = SubscriptionChange::default();
         for name in names {
+            if joins {
+                server.shards.first().check_strength(&mut server.global, kind, &name);
+            }
             let is_changed = self.set(server, kind, &name, joins);
             self.write_confirmation(call, Some(&name), out);
             change.topics.extend(is_changed.then_some((kind, name, joins)));

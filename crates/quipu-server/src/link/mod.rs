@@ -38,9 +38,39 @@ pub(crate) struct Links {
     witnesses: BTreeSet<NodeName>,
     /// Every connection to another site holds a clone, from its handshake on.
     connections: Rc<()>,
+    /// The number of each site's data directory at its latest link, unless the site has then stopped cleanly.
+    directories: BTreeMap<NodeName, u64>,
+    /// The steady time up to which an earlier run may have lost published messages.
+    lost_until: Option<u64>,
 }
 
 impl Links {
+    pub(crate) fn new(lost_until: Option<u64>) -> Self {
+        Self { lost_until, ..Self::default() }
+    }
+
+    /// Begins to remember what a member misses, unless it has had a link.
+    pub(crate) fn expect(&mut self, name: NodeName) {
+        if !self.active.contains_key(&name) {
+            self.ended.entry(name).or_insert_with(|| EndedLink::before_start(self.lost_until));
+        }
+    }
+
+    /// Returns true if a site returns with another directory. It then cannot know what it has failed to deliver.
+    pub(crate) fn is_replaced(&self, theirs: &Hello) -> bool {
+        self.directories.get(&NodeName::new(&theirs.site)).is_some_and(|known| *known != theirs.directory)
+    }
+
+    /// Returns true if no site has missed a published message without being told.
+    pub(crate) fn have_reported_all(&self) -> bool {
+        self.all().all(Link::has_reported_all) && self.ended.values().all(EndedLink::has_reported_all)
+    }
+
+    /// Returns true if this site knows of any other.
+    pub(crate) fn has_peers(&self) -> bool {
+        !self.active.is_empty() || !self.ended.is_empty()
+    }
+
     pub(crate) fn get(&self, name: NodeName) -> Option<&Link> {
         self.active.get(&name)
     }
@@ -78,16 +108,22 @@ impl Links {
     /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
     pub(crate) fn add(&mut self, theirs: &Hello, is_encrypted: bool) -> Rc<Notify> {
         let name = NodeName::new(&theirs.site);
-        let previous = self.ended.remove(&name).unwrap_or_default();
+        let previous = self.ended.remove(&name).unwrap_or_else(|| EndedLink::before_start(self.lost_until));
+        let previous = if theirs.role == Role::Witness { EndedLink::default() } else { previous };
         let link = Link::new(theirs.formats.1, is_encrypted, previous);
         if theirs.role == Role::Witness {
             self.witnesses.insert(name);
+        } else if theirs.directory != 0 {
+            self.directories.insert(name, theirs.directory);
         }
         self.active.entry(name).insert_entry(link).get().waker()
     }
 
     pub(crate) fn remove(&mut self, name: NodeName, audience: &Audience, channels: &Channels) {
         if let Some(link) = self.active.remove(&name) {
+            if link.is_closing() {
+                self.directories.remove(&name);
+            }
             let ended = link.finish(name, audience, channels);
             if !self.witnesses.remove(&name) {
                 self.ended.insert(name, ended);

@@ -112,7 +112,7 @@ pub(crate) enum Received {
     Handled,
     /// An acknowledgement, which can change the backpressure.
     Ack { is_busy: bool },
-    /// A published message, a stamp or a barrier. They keep their order.
+    /// A published message, a stamp, a barrier or a list of dropped messages. They keep their order.
     PubSub(Vec<u8>),
     /// A complete message for the site.
     Message(Rope),
@@ -296,6 +296,12 @@ impl Link {
         self.queues.undelivered().filter(|message| is_published(message)).count()
     }
 
+    /// Returns true if the site has every published message, or knows that it has missed it.
+    pub(super) fn has_reported_all(&self) -> bool {
+        let is_loss = |message: &[u8]| matches!(Signal::decode(message), Some(Signal::Dropped { .. }));
+        self.missed.is_empty() && !self.queues.undelivered().any(|it| is_published(it) || is_loss(it))
+    }
+
     pub(crate) fn room(&mut self, now: u64) -> usize {
         if self.has_signals { self.window.room(now) } else { usize::MAX }
     }
@@ -387,7 +393,7 @@ impl Link {
     }
 
     /// Handles a chunk or a signal about the link. Returns other complete messages.
-    pub(crate) fn receive(&mut self, mut message: Vec<u8>, channels: &Channels) -> io::Result<Received> {
+    pub(crate) fn receive(&mut self, mut message: Vec<u8>) -> io::Result<Received> {
         if let Some(Signal::Chunk { class, offset, length, bytes }) = Signal::decode(&message) {
             let Some(whole) = self.chunks.add(class, offset, length, bytes)? else {
                 return Ok(Received::Handled);
@@ -395,7 +401,7 @@ impl Link {
             message = whole;
         }
         if Signal::is_one(&message) {
-            let received = self.receive_signal(Signal::decode(&message).ok_or_else(damaged)?, channels)?;
+            let received = self.receive_signal(&Signal::decode(&message).ok_or_else(damaged)?)?;
             return Ok(received.unwrap_or(Received::PubSub(message)));
         }
         if Class::of(&message) == Class::PubSub {
@@ -406,8 +412,8 @@ impl Link {
     }
 
     /// Handles a signal. Returns `None` for one that has its place among the published messages.
-    fn receive_signal(&mut self, signal: Signal<'_>, channels: &Channels) -> io::Result<Option<Received>> {
-        match signal {
+    fn receive_signal(&mut self, signal: &Signal<'_>) -> io::Result<Option<Received>> {
+        match *signal {
             Signal::Ack { received, is_overloaded, is_busy, may_evict } => {
                 let was_waiting = self.window.room(steady()) == 0 || !self.queues.is_empty();
                 self.acknowledge(received);
@@ -419,13 +425,12 @@ impl Link {
                 return Ok(Some(Received::Ack { is_busy }));
             }
             Signal::Resume { prefix, received } => self.queues.resume(prefix, received),
-            Signal::Dropped { .. } => channels.disconnect_dropped(Some(signal)),
             Signal::Closing => {
                 self.is_closing = true;
                 self.wake.notify_one();
             }
             Signal::Holding(bytes) => self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX),
-            Signal::After { .. } | Signal::Barrier(_) => return Ok(None),
+            Signal::After { .. } | Signal::Barrier(_) | Signal::Dropped { .. } => return Ok(None),
             // A chunk contains no chunk.
             Signal::Chunk { .. } => return Err(damaged()),
         }
@@ -434,6 +439,15 @@ impl Link {
 }
 
 impl EndedLink {
+    /// Stands for the link of an earlier run, which may have lost any message up to a steady time.
+    pub(super) fn before_start(lost_until: Option<u64>) -> Self {
+        Self { missed: Missed::until(lost_until), ..Self::default() }
+    }
+
+    pub(super) fn has_reported_all(&self) -> bool {
+        self.missed.is_empty()
+    }
+
     pub(super) fn memory(&self) -> usize {
         self.chunks.memory()
     }

@@ -25,6 +25,10 @@ pub(crate) struct Broker {
     /// The routes that no task serves yet.
     new_routes: Vec<Rc<Route>>,
     route_added: Rc<Notify>,
+    /// The steady time up to which an earlier run may have lost messages for other servers.
+    lost_until: Option<u64>,
+    /// The number of uses of strong channels that this server has treated as ordinary ones.
+    weakened: u64,
 }
 
 impl Broker {
@@ -64,9 +68,24 @@ impl Broker {
         &mut self.events
     }
 
+    /// Makes the routes that are added later begin with a loss on all channels up to a steady time.
+    pub(crate) const fn inherit_loss(&mut self, until: Option<u64>) {
+        self.lost_until = until;
+    }
+
+    /// Counts the use of a strong channel as an ordinary one. Returns true for the first.
+    pub(crate) const fn count_weakened(&mut self) -> bool {
+        self.weakened += 1;
+        self.weakened == 1
+    }
+
+    pub(crate) const fn weakened(&self) -> u64 {
+        self.weakened
+    }
+
     pub(crate) fn add_route(&mut self, address: String) {
         if self.routes.iter().all(|route| route.address != address) {
-            let route = Rc::new(Route { address, feed: Feed::default() });
+            let route = Rc::new(Route { address, feed: Feed::after_loss(self.lost_until) });
             self.routes.push(Rc::clone(&route));
             self.new_routes.push(route);
             self.route_added.notify_one();

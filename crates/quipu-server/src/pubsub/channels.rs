@@ -151,13 +151,25 @@ impl Channels {
 
     /// Disconnects the subscribers that have missed a message, if a signal lists dropped messages.
     pub(crate) fn disconnect_dropped(&self, signal: Option<Signal<'_>>) {
+        self.disconnect_dropped_from(signal, &|_, _| true);
+    }
+
+    /// Does the same. A loss on unknown channels affects only the topics that the sender `may_serve`.
+    pub(crate) fn disconnect_dropped_from(
+        &self,
+        signal: Option<Signal<'_>>,
+        may_serve: &dyn Fn(TopicKind, &[u8]) -> bool,
+    ) {
         let Some(Signal::Dropped { channels, unlisted }) = signal else { return };
         let now = steady();
         for (channel, age) in channels {
             self.disconnect(Some(channel), now.saturating_sub(age));
         }
-        if let Some(age) = unlisted {
-            self.disconnect(None, now.saturating_sub(age));
+
+        let Some(time) = unlisted.and_then(|age| now.checked_sub(age)) else { return };
+        let served = self.topics().filter(|(kind, name, _)| may_serve(*kind, name));
+        for subscriber in served.flat_map(|(.., subscribers)| subscribers).filter(|one| one.since <= time) {
+            self.kill(subscriber);
         }
     }
 

@@ -34,6 +34,11 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
+    /// Creates a feed whose receiver may have missed any message up to a steady time.
+    pub(crate) fn after_loss(time: Option<u64>) -> Self {
+        Self { missed: RefCell::new(Missed::until(time)), ..Self::default() }
+    }
+
     /// Queues a published message, or drops it if there is no room.
     pub(crate) fn push(&self, message: Rc<[u8]>, channels: &Channels) {
         if self.memory.get() >= if self.is_stalled.get() { FULL } else { MAX_QUEUE } {

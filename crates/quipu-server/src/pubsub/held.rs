@@ -37,7 +37,7 @@ struct HeldQueue {
 
 enum HeldEntry {
     Stamp(VersionVector),
-    /// A published message, a barrier or a list of dropped messages.
+    /// A published message or a barrier.
     Message(Vec<u8>),
 }
 

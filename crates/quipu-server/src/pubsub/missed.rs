@@ -22,6 +22,11 @@ pub(crate) struct Missed {
 }
 
 impl Missed {
+    /// Begins with a loss on all channels up to a steady time, if there is one.
+    pub(crate) fn until(time: Option<u64>) -> Self {
+        Self { unlisted: time, ..Self::default() }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.channels.is_empty() && self.unlisted.is_none()
     }

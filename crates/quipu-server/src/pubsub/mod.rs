@@ -5,8 +5,9 @@
 //! - `held.rs`: messages that wait for their writes.
 //! - `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.
 //! - `feed.rs`: queues without a link. `missed.rs`: losses. `congestion.rs`: backpressure.
+//! - `unreported.rs`: losses that outlast a restart.
 //!
-//! Imports: `clock`, `net`, `registry`.
+//! Imports: `clock`, `logging`, `net`, `registry`.
 
 pub(crate) mod broker;
 pub(crate) mod channels;
@@ -18,3 +19,4 @@ pub(crate) mod keyspace_events;
 pub(crate) mod missed;
 pub(crate) mod monitor;
 pub(crate) mod tracking;
+pub(crate) mod unreported;

@@ -219,7 +219,8 @@ async fn run(
     let result = match linked {
         Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake = shard.get()?.links.add(theirs, transport.tls().is_some());
+            let wake =
+                shard.with(|shard, global| shard.begin_link(global, theirs, transport.tls().is_some()))?;
             if theirs.role == Role::Witness || shard.get()?.site.is_witness() {
                 // There is nothing to replicate.
                 shard.get()?.logger.link_state(name.as_str(), IN_SYNC);
@@ -293,6 +294,7 @@ pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
             && !shard.feeds(global).any(Feed::is_draining)
     };
     shard.poll_until(CLOSE_TIMEOUT, &mut is_drained).await;
+    shard.with(|shard, global| shard.end_publishing(global))?;
     let shard = shard.get()?;
     for (name, count) in shard.links.iter().map(|(name, link)| (name, link.undelivered())) {
         if count > 0 {

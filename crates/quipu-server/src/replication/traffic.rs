@@ -171,7 +171,7 @@ fn next_batch(
 
 fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
     let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
-    match link.receive(bytes, global.broker.channels())? {
+    match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {
                 shard.site.note_alive(name);

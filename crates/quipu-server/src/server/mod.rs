@@ -95,6 +95,7 @@ impl Server {
         own_connections: mpsc::Sender<(UnixStream, String)>,
     ) -> Self {
         let Global { config, broker, .. } = &mut global;
+        broker.inherit_loss(shards.iter().filter_map(|shard| shard.unreported.inherited()).max());
         let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, broker));
         Self {
             shards,

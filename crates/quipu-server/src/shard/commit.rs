@@ -278,6 +278,7 @@ impl Shard {
             self.is_current |= self.site.known_to_shared_log().is_some();
         }
         self.expire_messages(global);
+        self.expect_members();
         self.free_lazily();
         self.release_for_others(global);
         self.site.limit_replies(global.clients.ordinary_reply_limit(global.config.max_memory));

@@ -42,6 +42,7 @@ use crate::logging::Logger;
 use crate::nats::NatsSession;
 use crate::pubsub::feed::Feed;
 use crate::pubsub::held::HeldMessages;
+use crate::pubsub::unreported::UnreportedMark;
 use crate::registry::HeldReplies;
 use crate::storage::wal::FileWal;
 use backlog::Backpressure;
@@ -67,6 +68,7 @@ pub(crate) struct Shard {
     pub(crate) home_health: HomeHealth,
     pub(crate) election: ElectionWatch,
     pub(crate) lag: Lag,
+    pub(crate) unreported: UnreportedMark,
     range: u16,
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
@@ -114,10 +116,12 @@ impl Shard {
         let (dials, dial_receiver) = unbounded_channel();
         let (engine_requests, request_receiver) = unbounded_channel();
         let home_health = HomeHealth::new(&site);
-        let shard = Self {
+        let unreported = UnreportedMark::open(&directory);
+        let lost_until = unreported.inherited().filter(|_| !site.only_reads());
+        let mut shard = Self {
             site,
             wal,
-            links: Links::default(),
+            links: Links::new(lost_until),
             logger,
             requests: WaitingClients::default(),
             backlog: Backpressure::default(),
@@ -125,6 +129,7 @@ impl Shard {
             home_health,
             election: ElectionWatch::default(),
             lag: Lag::default(),
+            unreported,
             range,
             directory,
             _lock: lock,
@@ -134,7 +139,7 @@ impl Shard {
             dials,
             engine_requests,
             nats: Weak::new(),
-            read_replicas: Rc::default(),
+            read_replicas: Rc::new(Feed::after_loss(lost_until)),
             held_messages: HeldMessages::default(),
             stamp: None,
             expired_until: 0,
@@ -145,6 +150,7 @@ impl Shard {
             progress: watch::Sender::new(()),
             confirmed: watch::Sender::new(()),
         };
+        shard.expect_members();
         (shard, NetworkEffects { dials: dial_receiver, engine_requests: request_receiver })
     }
 

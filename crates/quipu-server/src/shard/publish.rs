@@ -3,8 +3,10 @@
 use std::rc::Rc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_site::{Input, Publication, Site, TopicKind, Wal, WalOffset};
+use quipu_site::{Hello, Input, Place, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset};
+use quipu_store::ELECTED;
 use serde_bytes::Bytes;
+use tokio::sync::Notify;
 
 use super::Shard;
 use super::global::Global;
@@ -12,6 +14,9 @@ use crate::clock::steady;
 use crate::link::state::Link;
 use crate::net::signal::Signal;
 use crate::pubsub::feed::Feed;
+
+/// Maximum length of a channel's name in the log, in bytes.
+const MAX_NAME: usize = 100;
 
 /// The latest [stamp](Shard::stamp) of a shard.
 pub(super) struct Stamp {
@@ -25,6 +30,14 @@ impl Shard {
     /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
     pub(crate) fn publish(&mut self, global: &mut Global, message: Publication<'_>) -> i64 {
         let mut receivers = global.broker.channels().publish_from(None, message) as u64;
+        self.check_strength(global, message.kind, message.channel);
+        if self.links.has_peers()
+            || global.config.shared_log.is_some()
+            || global.broker.feeds().next().is_some()
+        {
+            self.unreported.set(&self.logger);
+        }
+
         if global.config.ranges.is_some() && message.kind == TopicKind::Channel {
             // As in Redis Cluster, only receivers at this server count.
             global.broker.relay(&message.encode().into());
@@ -38,6 +51,36 @@ impl Shard {
             self.update_congestion(global);
         }
         i64::try_from(receivers).unwrap_or(i64::MAX)
+    }
+
+    /// Reports the use of a strong channel that this server can only treat as an ordinary one.
+    pub(crate) fn check_strength(&self, global: &mut Global, kind: TopicKind, name: &[u8]) {
+        if self.site.weakens_topic(kind, name) && global.broker.count_weakened() {
+            let name = name[..name.len().min(MAX_NAME)].escape_ascii();
+            self.logger.warn(format!(
+                "the channel `{name}` has the mode strong, but shards and read replicas treat all channels as \
+                 ordinary ones: subscribers can see different orders, and are counted with a delay"
+            ));
+        }
+    }
+
+    /// Remembers from now on what the members without a link miss.
+    pub(super) fn expect_members(&mut self) {
+        if !self.site.only_reads() {
+            let members = self.site.members().into_keys().map(|name| NodeName::new(&name));
+            members.filter(|name| *name != self.site.name()).for_each(|name| self.links.expect(name));
+        }
+    }
+
+    /// Notes at a stop whether the next start must report lost messages.
+    pub(crate) fn end_publishing(&mut self, global: &Global) {
+        let has_read_replicas = global.config.shared_log.is_some();
+        if self.links.have_reported_all()
+            && global.broker.feeds().all(Feed::is_idle)
+            && (!has_read_replicas || self.read_replicas.is_idle())
+        {
+            self.unreported.clear(&self.logger);
+        }
     }
 
     /// Returns the signal that makes later messages wait for all writes that this shard has committed.
@@ -84,6 +127,11 @@ impl Shard {
 impl Shard {
     /// Receives a Pub/Sub message or signal of another site. It is delivered once its writes are here.
     pub(crate) fn receive_published(&mut self, global: &mut Global, from: NodeName, message: Vec<u8>) {
+        if let Some(signal @ Signal::Dropped { .. }) = Signal::decode(&message) {
+            let may_serve = |kind, name: &[u8]| self.may_receive_from(from, kind, name);
+            return global.broker.channels().disconnect_dropped_from(Some(signal), &may_serve);
+        }
+
         match self.held_messages.receive(from, message, &|version| serves(&self.site, version), steady()) {
             Ok(Some(message)) => self.deliver(global, from, &message),
             Ok(None) => self.release_messages(global),
@@ -116,6 +164,30 @@ impl Shard {
         self.held_messages.memory_of(name)
     }
 
+    /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
+    pub(crate) fn begin_link(&mut self, global: &Global, theirs: &Hello, is_encrypted: bool) -> Rc<Notify> {
+        if self.links.is_replaced(theirs) {
+            let from = NodeName::new(&theirs.site);
+            global.broker.channels().disconnect_topics(&|kind, name| self.may_receive_from(from, kind, name));
+        }
+        self.links.add(theirs, is_encrypted)
+    }
+
+    /// Returns true if a site can publish messages for the subscribers of a topic here.
+    fn may_receive_from(&self, site: NodeName, kind: TopicKind, name: &[u8]) -> bool {
+        // Keyspace events travel in frames, and Sentinel's messages stay at their site.
+        if name.starts_with(b"__keyspace@") || name.starts_with(b"__keyevent@") || name == SWITCH_MASTER {
+            return false;
+        }
+
+        let is_strong = self.site.place_of_pubsub(&[b"PUBSUB", b"CHANNELS", name]) != Place::Everywhere;
+        let home = self.site.homes_of_topic(kind, name);
+        let is_site = |home: &NodeName| {
+            *home == site || home.as_str() == ELECTED && self.election.linked_leader() == Some(site)
+        };
+        !is_strong || home.required.iter().chain(&home.optional).any(is_site)
+    }
+
     /// Ends the link to a site, and disconnects the subscribers that cannot do without it.
     pub(crate) fn end_link(&mut self, global: &mut Global, name: NodeName) {
         let channels = global.broker.channels();
@@ -141,9 +213,8 @@ impl Shard {
             global.broker.channels().publish_from(self.links.get(from).map(|_| from), message);
             return;
         }
-        match Signal::decode(message) {
-            Some(Signal::Barrier(barrier)) => global.broker.confirm_barrier(from, barrier),
-            signal => global.broker.channels().disconnect_dropped(signal),
+        if let Some(Signal::Barrier(barrier)) = Signal::decode(message) {
+            global.broker.confirm_barrier(from, barrier);
         }
     }
 }

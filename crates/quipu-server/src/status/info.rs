@@ -267,6 +267,7 @@ fn stats(Server { shards, global, command_stats, acl, .. }: &Server, info: &mut 
     info.add("pubsub_channels", global.broker.channels().count(TopicKind::Channel));
     info.add("pubsub_patterns", global.broker.channels().count(TopicKind::Pattern));
     info.add("pubsubshard_channels", global.broker.channels().count(TopicKind::ShardChannel));
+    info.add("pubsub_weakened", global.broker.weakened());
     info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
     acl.log.totals().for_each(|(name, denials)| info.add(name, denials));

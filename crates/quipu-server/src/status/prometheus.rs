@@ -126,6 +126,7 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
         ("quipu_panics_total", "Commands that panicked", global.counters.panics),
         ("quipu_pubsub_dropped_total", "Messages not delivered to a subscriber or a site", dropped),
         ("quipu_pubsub_disconnected_total", "Subscriptions ended after a possible loss", disconnected),
+        ("quipu_pubsub_weakened_total", "Uses of strong channels as ordinary ones", global.broker.weakened()),
     ] {
         page.metric(name, help).value(value);
     }

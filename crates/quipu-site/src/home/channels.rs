@@ -3,6 +3,10 @@
 //! Such a channel has the home of the key with its name. `PUBLISH` and `PUBSUB` run there, so all subscribers
 //! see one order, and the counts are those of one site. Shards have no common home, so with ranges no channel
 //! is strong.
+//!
+//! A client that subscribes and then counts the subscribers can be taking a lock, as with portalocker. In the mode
+//! `decisions`, the home therefore answers `PUBSUB NUMSUB` for a channel to which the asking site has a subscriber.
+//! The home learns of that subscriber first, so of two such clients at least one counts both.
 
 use quipu_crdt::NodeName;
 use quipu_store::{MODES, Mode, Output, Store, fits};
@@ -65,6 +69,22 @@ pub(crate) fn place(store: &Store, call: &[&[u8]]) -> Place {
         Some(Inquiry::Patterns) => place_of(store, b""),
         None => Place::Everywhere,
     }
+}
+
+/// Returns the place of a call that counts the subscribers of one channel, if some are at this site.
+pub(crate) fn place_of_count(store: &Store, audience: &Audience, call: &[&[u8]]) -> Place {
+    match Inquiry::parse(call) {
+        Some(Inquiry::Subscribers(kind, [channel])) if audience.is_subscribed_here(kind, channel) => {
+            place_from(store, channel, Mode::Decisions)
+        }
+        _ => Place::Everywhere,
+    }
+}
+
+/// Returns true if the channels of a topic have the mode `strong`, whether or not that has an effect here.
+pub(crate) fn has_strong_mode(store: &Store, kind: TopicKind, name: &[u8]) -> bool {
+    let channel = if kind == TopicKind::Pattern { literal_prefix(name) } else { name };
+    !SENTINEL_CHANNELS.contains(&channel) && store.homes.mode_of(key_of(channel)) == Mode::Strong
 }
 
 /// Returns the other sites that are homes of a topic's channels.
@@ -144,10 +164,15 @@ fn write_count(count: u64, out: &mut dyn Output) {
 }
 
 fn place_of(store: &Store, channel: &[u8]) -> Place {
+    place_from(store, channel, Mode::Strong)
+}
+
+/// Returns the place of a call that runs at the home of a channel in the mode `from`, and in stronger ones.
+fn place_from(store: &Store, channel: &[u8], from: Mode) -> Place {
     if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Place::Everywhere;
     }
-    routing::place_of(store, key_of(channel), Mode::Strong)
+    routing::place_of(store, key_of(channel), from)
 }
 
 /// Returns the name that decides the mode of a channel: its own, or the key whose notifications it carries.

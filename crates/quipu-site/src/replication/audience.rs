@@ -125,6 +125,10 @@ impl Audience {
         self.here.receivers(kind, channel)
     }
 
+    pub(crate) fn is_subscribed_here(&self, kind: TopicKind, name: &[u8]) -> bool {
+        self.here.of(kind, name) > 0
+    }
+
     /// Returns the number of clients of the linked sites that receive a message on a channel.
     pub fn remote_receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
         self.linked().map(|counts| counts.receivers(kind, channel)).fold(0, u64::saturating_add)

@@ -68,6 +68,21 @@ impl Site {
         if self.only_reads() { Place::Everywhere } else { channels::place(&self.store, call) }
     }
 
+    /// Returns the place of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
+    pub fn place_of_count(&self, call: &[&[u8]]) -> Place {
+        if self.only_reads() {
+            Place::Everywhere
+        } else {
+            channels::place_of_count(&self.store, &self.peers.audience, call)
+        }
+    }
+
+    /// Returns true if a topic has the mode `strong`, and this shard or read replica treats it as an ordinary one.
+    #[inline]
+    pub fn weakens_topic(&self, kind: TopicKind, name: &[u8]) -> bool {
+        (self.store.is_range() || self.only_reads()) && channels::has_strong_mode(&self.store, kind, name)
+    }
+
     /// Returns the error for a script that publishes on a strong channel with another home.
     pub fn refuse_message(&self, call: &[&[u8]]) -> Option<String> {
         channels::refusal(&self.store, call).filter(|_| !self.only_reads())

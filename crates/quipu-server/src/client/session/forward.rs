@@ -229,7 +229,10 @@ impl Session {
                 .map(|key| shard.site.place_of(key, Mode::Strong))
                 .fold(Place::Everywhere, Place::and)
         } else {
-            self.place(shard, command, args)
+            match self.place(shard, command, args) {
+                Place::Everywhere if command.has(flag::PUBSUB) => place_of_count(shard, args),
+                place => place,
+            }
         };
         match destination_of(place, shard) {
             Some(Destination::Home(key)) if command.has(flag::WATCHES) => {
@@ -674,6 +677,19 @@ fn destination_of(place: Place, shard: &Shard) -> Option<Destination> {
         _ if shard.site.is_here(&place) || !shard.site.may_forward() => None,
         Place::Home { key, .. } => Some(Destination::Home(key)),
         Place::Several => Some(Destination::Nowhere(SEVERAL.to_owned())),
+    }
+}
+
+/// Returns the place of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
+/// subscribers, so the site then answers itself.
+fn place_of_count(shard: &Shard, args: &[&[u8]]) -> Place {
+    let is_linked = |home: &str| match home {
+        ELECTED => shard.election.linked_leader().is_some(),
+        fixed => shard.site.is_reachable(fixed),
+    };
+    match shard.site.place_of_count(args) {
+        Place::Home { site, .. } if !is_linked(&site) => Place::Everywhere,
+        place => place,
     }
 }
 

@@ -2,7 +2,7 @@
 # dependencies = ["portalocker[redis]==4.5.0"]
 # ///
 """portalocker: locks by subscriptions"""
-# Needs: quipu home --prefix CHANNEL --mode strong
+# Needs: the home
 
 import time
 
@@ -14,13 +14,12 @@ from races import ROUNDS, URLS, check, measure, together
 
 def hold(site: int, seconds: float) -> tuple[float, float]:
     """Waits for the lock, and returns when it was held."""
-    with portalocker.RedisLock("CHANNEL", clients[site], timeout=60):
+    with portalocker.RedisLock("lock", clients[site], timeout=60):
         start = time.monotonic()
         time.sleep(seconds)
         return start, time.monotonic()
 
 
-# The application names the lock's channel, so the package has no preset.
 clients = [redis.Redis.from_url(url, decode_responses=True) for url in URLS]
 for _ in range(ROUNDS):
     first, second = sorted(together(lambda site: hold(site, 0.7)))

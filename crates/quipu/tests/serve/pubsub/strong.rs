@@ -1,6 +1,7 @@
 //! Channels in the mode `strong` behave as on one Redis.
 
 use super::{Cluster, message, send_all};
+use crate::{Client, Site};
 
 const STRONG: &str = "--consistency lock:=strong";
 
@@ -72,4 +73,37 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
     assert!(orders.iter().all(|order| *order == orders[0]), "{orders:?}");
     assert_eq!(send_all(&mut oslo, "MULTI; PUBLISH news last; EXEC")[2], "*[:3]");
     assert_eq!(subscribers[2].reply(), message("news", "last"));
+}
+
+#[test]
+fn of_two_clients_that_subscribe_and_count_one_sees_both_in_the_default_mode() {
+    let cluster = Cluster::<3>::start("");
+    for (channel, sites) in [("near", [0, 1]), ("far", [1, 2])] {
+        let mut subscribers = sites.map(|at| cluster.sites[at].client());
+        let mut counters = sites.map(|at| cluster.sites[at].client());
+        for (subscriber, counter) in subscribers.iter_mut().zip(&mut counters) {
+            subscriber.call(&format!("SUBSCRIBE {channel}"));
+            counter.send(format!("PUBSUB NUMSUB {channel}\r\n").as_bytes());
+        }
+        let counts = counters.each_mut().map(Client::reply);
+        assert!(counts.iter().any(|count| count.ends_with(":2]")), "{counts:?}");
+    }
+
+    let _subscriber = cluster.subscribe(1, "alone");
+    cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
+    cluster.sites[1].client().until("PUBSUB NUMSUB alone", |reply| reply.ends_with(":1]"));
+}
+
+#[test]
+fn a_sharded_server_reports_that_its_strong_channels_are_ordinary() {
+    let site = Site::start("paris", &format!("--ranges 2 {STRONG}"));
+    let mut client = site.client();
+    client.until("QUIPU.CONSISTENCY", |modes| modes.contains("lock:"));
+    client.call("PUBLISH news x");
+    assert_eq!(site.info("pubsub_weakened"), 0);
+
+    client.call("PUBLISH lock:1 x");
+    client.call("SUBSCRIBE lock:1");
+    site.until_reported("the channel `lock:1` has the mode strong");
+    assert_eq!(site.metric("quipu_pubsub_weakened_total"), 2);
 }

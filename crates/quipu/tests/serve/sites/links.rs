@@ -2,7 +2,7 @@
 
 use crate::client::Client;
 use crate::proxy::Proxy;
-use crate::{Site, wait_for};
+use crate::{Site, TempDir, wait_for};
 
 /// Two sites, each behind a proxy.
 struct Pair {
@@ -35,6 +35,12 @@ impl Pair {
 
     fn heal(&self) {
         self.proxies.iter().for_each(Proxy::heal);
+    }
+
+    /// Starts paris again after it has ended.
+    fn restart_paris(&mut self) {
+        self.paris.restart();
+        self.proxies[0].lead_to(self.paris.port);
     }
 
     /// Subscribes at tokyo, and waits until paris knows it.
@@ -101,6 +107,58 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
     paris.until("PUBLISH idle 1", |reply| reply == ":1");
     assert_eq!(idle.reply(), "*[\"message\" \"idle\" \"1\"]");
     assert_eq!(pair.tokyo.metric("quipu_pubsub_disconnected_total"), 2);
+}
+
+#[test]
+fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
+    for ending in ["crash", "stop", "stop before the message", "new directory"] {
+        let mut pair = Pair::start("--consistency lock:=strong");
+        pair.tokyo.client().expect(&[("QUIPU.HOME * tokyo", "+OK")]);
+        let [subscriber, mut holder] = ["news", "lock:1"].map(|name| pair.subscribe(name));
+        pair.cut();
+        if ending == "stop before the message" {
+            pair.paris.stop();
+            pair.restart_paris();
+        }
+
+        pair.paris.client().expect(&[("PUBLISH news lost", ":0")]);
+        match ending {
+            "crash" => pair.paris.kill(),
+            "stop" => _ = pair.paris.stop(),
+            "new directory" => {
+                pair.paris.kill();
+                pair.paris.dir = TempDir::new();
+                pair.paris.options =
+                    format!("{} --peer 127.0.0.1:{}", pair.paris.options, pair.proxies[1].port);
+            }
+            _ => {}
+        }
+        if ending != "stop before the message" {
+            pair.restart_paris();
+        }
+
+        pair.heal();
+        assert_eq!(subscriber.rest(), "", "{ending}");
+        assert_eq!(holder.call("PING"), "*[\"pong\" \"\"]", "{ending}");
+    }
+}
+
+#[test]
+fn a_restart_without_a_loss_disconnects_nobody() {
+    let mut pair = Pair::start("");
+    let mut subscriber = pair.subscribe("news");
+    // The site has published nothing before the crash, and has delivered everything before the stop.
+    for crashes in [true, false] {
+        if crashes {
+            pair.paris.kill();
+        } else {
+            pair.paris.stop();
+        }
+        pair.restart_paris();
+        pair.paris.client().until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
+        pair.paris.client().call("PUBLISH news next");
+        assert!(subscriber.reply().contains("next"));
+    }
 }
 
 #[test]
