@@ -301,14 +301,20 @@ impl Import {
         Ok(())
     }
 
-    /// Counts evictions after the last write. A linked site that can evict first gets time to make room.
+    /// Counts evictions after the last write. A linked site that can evict first gets time to make room. A site
+    /// without a link is reported, because it may evict when it returns.
     pub(super) fn count_last_evicted(&mut self) -> Result<(), ImportError> {
         let info = self.text(&[b"INFO", b"replication"])?;
+        let peers = |link| info.lines().filter(move |line| line.starts_with("peer") && line.contains(link));
+        for absent in peers(",link=down,") {
+            let name = absent.split([':', ',']).find_map(|part| part.strip_prefix("name="));
+            self.summary.leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
+        }
         if field(&info, "evicting_peers") == 0 {
             return self.count_evicted();
         }
-        let is_linked = |line: &&str| line.starts_with("peer") && line.contains(",link=up,");
-        let linked = info.lines().filter(is_linked).count() as u64;
+
+        let linked = peers(",link=up,").count() as u64;
         let reached = match self.ask(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
             Reply::Integer(sites) => sites.unsigned_abs(),
             _ => 0,

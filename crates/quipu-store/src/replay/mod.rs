@@ -28,6 +28,8 @@ const REORDERED: &str =
 const GONE: &str = "a client of Quipu removed the key or set its TTL before Redis extended it";
 const UNNOTED: &str =
     "clients of Quipu changed too many keys, so Redis may overwrite their increments and TTLs";
+const OVERWRITTEN: &str =
+    "a number with a TTL, as INCREX replicates it, has overwritten increments of Quipu's clients";
 const RENUMBERED: &str = "a stream entry has a new ID, because a client of Quipu had used its ID";
 
 /// Time by which the source's clock may be ahead when it expires a key, in milliseconds.
@@ -273,7 +275,8 @@ fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     (number(database)? >= DATABASES).then(|| Translation { lacks, ..call.renamed("DEL", &[]) })
 }
 
-/// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`.
+/// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`. With a TTL, it can
+/// stand for `INCREX` or for a client's `SET` that resets the counter. The stream does not tell which.
 fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (value, mut options) = call.rest.split_first()?;
     let mut args = vec![b"SET", call.key, value];
@@ -286,9 +289,14 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
             args.push(option);
         }
     }
+
     let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
-    let increment = call.increments(None, value).filter(|_| keeps_ttl);
-    Some(Translation::of(&args).and_increment(&[b"INCRBYFLOAT", call.key], increment).replacing(!keeps_ttl))
+    let sets_ttl = !keeps_ttl && args.len() > 3;
+    let increments = call.increments(None, value);
+    let write =
+        Translation::of(&args).and_increment(&[b"INCRBYFLOAT", call.key], increments.filter(|_| keeps_ttl));
+    let lacks = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
+    Some(Translation { lacks, ..write }.replacing(!keeps_ttl))
 }
 
 /// Translates `HSETEX` without its conditions. Since Redis 8, `HINCRBYFLOAT` is replicated with `KEEPTTL`.

@@ -108,6 +108,11 @@ fn a_command_that_clients_have_disturbed_is_reported() {
     say_all(&mut paris, "LPOP jobs; XADD s 2-1 a mine");
     assert!(replay(&mut paris, "LPOP jobs").unwrap_err().contains("both sides"));
     assert!(replay(&mut paris, "XADD s 2-1 a theirs").unwrap_err().contains("new ID"));
+
+    replay_all(&mut paris, "SET hits 1 PX 5000; SET hits 2 PX 5000");
+    say(&mut paris, "INCR hits");
+    assert!(replay(&mut paris, "SET hits 3 PX 5000").unwrap_err().contains("overwritten increments"));
+    replay_all(&mut paris, "SET hits 4 PX 5000");
 }
 
 /// Each line has commands of the source, a read, and its reply. A `!` marks a command that is reported.

@@ -183,6 +183,21 @@ fn deletions_count_only_if_another_site_can_evict() {
 }
 
 #[test]
+fn the_end_names_a_site_that_is_down_and_may_evict_later() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+    let (source, mut client) = Source::follow(&paris);
+    let mut link = source.copy(b"");
+    tokyo.kill();
+    client.until("INFO replication", |info| info.contains("name=tokyo,link=down"));
+
+    let info = stream(&mut link, "SET k 1");
+    let warning = "+OK, but left out: 1 (sites that do not have all data yet, and may evict keys): tokyo";
+    assert_eq!(end(&source, &mut client, &info), warning);
+}
+
+#[test]
 fn a_group_continues_after_what_the_source_has_handed_out() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);

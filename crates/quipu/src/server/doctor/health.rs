@@ -23,6 +23,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     findings.extend(skew(survey));
     for site in &survey.sites {
         findings.extend(lags(site));
+        findings.extend([weakened_channels(site), migration(site)].into_iter().flatten());
         findings.extend(
             [clock(site), disk(site), shared_log(site), memory(site), loading(site)].into_iter().flatten(),
         );
@@ -177,6 +178,22 @@ fn memory(site: &SiteStatus) -> Option<Finding> {
         let detail = "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
         Finding::new(Warning, "memory", summary, detail)
     })
+}
+
+fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
+    let summary = format!("{} treats strong channels as ordinary ones", site.name());
+    let detail = "Shards and read replicas have no common home for a channel. Subscribers can see different orders, \
+                  and a lock that counts them can have two holders. Use such channels at a site without shards.";
+    (site.number("pubsub_weakened") > 0).then(|| Finding::new(Warning, "channel", summary, detail))
+}
+
+/// Reports the first thing that a running or finished replication from Redis has left out.
+fn migration(site: &SiteStatus) -> Option<Finding> {
+    let ended = site.text("last_master_result").strip_prefix("OK, but ");
+    let problem = site.info.get("master_left_out0").map(String::as_str).or(ended)?;
+    let summary = format!("the data that {} has replicated from Redis is incomplete", site.name());
+    let detail = format!("Keep Redis until you have compared the keys: {problem}.");
+    Some(Finding::new(Warning, "migration", summary, &detail))
 }
 
 fn loading(site: &SiteStatus) -> Option<Finding> {

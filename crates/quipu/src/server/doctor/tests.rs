@@ -53,6 +53,8 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
         ("home_recent_leader_changes:3", "", ""),
         ("", "home_recent_leader_changes:6", "warning failover"),
         (cache, "site_role:witness", ""),
+        ("pubsub_weakened:1", "pubsub_weakened:0 last_master_result:OK", "warning channel"),
+        ("master_left_out0:1", "", "warning migration"),
         ("clock_status:wrong", "", "warning clock"),
         ("clock_wrong_at:oslo", "clock_faults:1", "warning clock, note clock"),
         ("log_problem:full", "disk_errors:1", "warning disk, warning disk"),
