@@ -99,3 +99,6 @@ pub(crate) const WATCHED_KEYS: u8 = 7;
 
 /// The first format in which the positions of sources have a mark, which keeps them from eviction.
 pub(crate) const SOURCE_MARKS: u8 = 7;
+
+/// The first format in which sites settle two contents of a state under one writer ID.
+pub(crate) const SETTLEMENTS: u8 = 7;

@@ -43,6 +43,7 @@ pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut C
     }
     drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
+    quipu_store::settle_disputes(cx.store);
     cx.store.settle(&others.iter().copied().chain(peers.linked_names()).collect::<Vec<_>>());
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
         cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));

@@ -32,7 +32,9 @@ use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, Table
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
-use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
+use crate::types::{
+    AnyChange, ApplyContext, Change, Fields, Generations, Kind, List, Members, Part, SortedSet,
+};
 pub(crate) use content::Content;
 use content::{Contents, Short, Unboxed};
 pub(crate) use edited::EditConflict;
@@ -102,6 +104,8 @@ pub struct Keyspace {
     expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: CountersWithIds,
     edited: EditedStrings,
+    /// The cells of the states in which sites may have different contents under one id.
+    disputed: BTreeSet<u32>,
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
     /// The cells and earlier sums of counters with pending increments whose sum is no integer of 64 bits.
@@ -136,6 +140,7 @@ impl Keyspace {
             expired_fields: Vec::new(),
             with_ids: CountersWithIds::default(),
             edited: EditedStrings::default(),
+            disputed: BTreeSet::new(),
             pending: Vec::new(),
             fractions: Vec::new(),
             ahead: Vec::new(),
@@ -419,6 +424,16 @@ impl Keyspace {
         if is_expiring && self.written.last() != Some(&cell) {
             self.written.push(cell);
         }
+        if matches!(change, Change::Part { change: AnyChange::State(_), .. })
+            && self.at(cell).and_then(|(_, content)| content.part()).is_some_and(Generations::is_disputed)
+        {
+            self.disputed.insert(cell);
+        }
+    }
+
+    /// Takes the cell of a key whose state may need a settlement.
+    pub(crate) fn take_disputed(&mut self) -> Option<u32> {
+        self.disputed.pop_first()
     }
 
     /// Takes the cells of the keys with an expiry that this site has written to. Some can occur twice.

@@ -94,6 +94,27 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
 }
 
 #[test]
+fn sites_agree_on_a_state_after_two_pages_have_shared_a_writer_id() {
+    // Two first additions to an `OrSet` by one writer.
+    let [milk, tea] =
+        ["AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAARtaWxr", "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAAN0ZWE="];
+    let [mut paris, mut tokyo] = two_sites();
+    tokyo.until_member();
+    tokyo.kill();
+    Page::new(&paris, "ada").exchange(&json!({ "delta": milk }), 200);
+    paris.kill();
+    tokyo.restart();
+    Page::new(&tokyo, "bob").exchange(&json!({ "delta": tea }), 200);
+
+    paris.options = format!("--peer 127.0.0.1:{}", tokyo.port);
+    paris.restart();
+    wait_for("equal states", || {
+        let [here, there] = [&paris, &tokyo].map(|site| site.client().call("QUIPU.STATE GET cart"));
+        (here == there).then_some(())
+    });
+}
+
+#[test]
 fn a_refused_exchange_changes_nothing() {
     let site = Site::start("paris", OPTIONS);
     let ada = Page::new(&site, "ada");

@@ -42,6 +42,32 @@ impl MeasuredState {
         }
     }
 
+    /// Merges another state, whose content wins where both have one under the same id.
+    pub(super) fn adopt(&mut self, other: &Self) {
+        let ours = std::mem::replace(self, other.clone());
+        self.merge(&ours);
+    }
+
+    /// Returns true if the result of a merge depends on its order: the states have two contents under one id.
+    /// This takes linear time only if they have a change in common.
+    pub(super) fn disputes(&self, other: &Self) -> bool {
+        let merged = |first: &Self, second: &Self| {
+            let mut state = first.state.clone();
+            state.merge(&second.state);
+            encode_for_readers(state)
+        };
+        self.overlaps(other) && merged(self, other) != merged(other, self)
+    }
+
+    /// Returns true if this state knows some change of another one.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        !matches!(self.state.news(&other.state), Ok(Some(news)) if news == other.state)
+    }
+
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        matches!(self.state.news(&other.state), Ok(None))
+    }
+
     /// Returns the state, which may still hold some deleted text.
     pub(super) const fn state(&self) -> &AnyState {
         &self.state

@@ -8,14 +8,16 @@
 //! separate, because a removal may have seen only some of them.
 //!
 //! - `measured.rs`: a state with its size. `recent.rs`: the latest deltas, for readers that follow a key.
+//! - `dispute.rs`: two contents under one id, after clients have shared a writer ID.
 //! - `writes.rs`: joins, copies and dumps. `commands.rs`: `QUIPU.STATE`.
 
 pub(crate) mod commands;
+mod dispute;
 mod measured;
 mod recent;
 #[cfg(test)]
 mod tests;
-mod writes;
+pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -30,6 +32,7 @@ use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD};
+use dispute::Dispute;
 use measured::MeasuredState;
 use recent::RecentDeltas;
 
@@ -44,6 +47,7 @@ pub(crate) struct Generations {
     union: Option<MeasuredState>,
     /// Empty until a reader follows the key, and again after any change that is not a delta.
     recent: OnceLock<RecentDeltas>,
+    dispute: Dispute,
 }
 
 /// A state, from the creation of its key on.
@@ -60,12 +64,19 @@ pub(crate) enum StateChange<'a> {
     Create(#[serde(borrow)] &'a Bytes),
     /// Joins a delta into the generations that the author had seen.
     Join(#[serde(borrow)] &'a Bytes),
+    /// Joins the author's whole state in the same way. It can replace contents under known ids. Since format 7.
+    Settle { round: u64, state: &'a Bytes },
 }
 
 impl Generations {
     /// Returns the estimated size of the encoded state, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.visible().map_or(0, MeasuredState::size)
+    }
+
+    /// Returns true if this site must write a settlement.
+    pub(crate) fn is_disputed(&self) -> bool {
+        self.dispute.due_round().is_some()
     }
 
     /// Returns the state that readers see.
@@ -78,15 +89,16 @@ impl Generations {
         self.all.iter().map(|generation| generation.created)
     }
 
-    fn of(all: Vec<Generation>) -> Self {
+    fn of(all: Vec<Generation>, mut dispute: Dispute) -> Self {
         let union = all.split_first().filter(|(_, others)| !others.is_empty()).map(|(first, others)| {
             let mut union = first.content.clone();
             for other in others {
+                dispute.note_delta(union.disputes(&other.content));
                 union.merge(&other.content);
             }
             union
         });
-        Self { all, union, recent: OnceLock::new() }
+        Self { all, union, recent: OnceLock::new(), dispute }
     }
 
     /// Adds generations. Those that are known already are joined.
@@ -101,34 +113,59 @@ impl Generations {
                 None => all.push(generation),
             }
         }
-        *self = Self::of(all);
+        *self = Self::of(all, self.dispute);
     }
 
     /// Takes out the generations whose creation passes a test.
     fn take(&mut self, test: &dyn Fn(Dot) -> bool) -> Vec<Generation> {
         let taken: Vec<_> = self.all.extract_if(.., |generation| test(generation.created)).collect();
         if !taken.is_empty() {
-            *self = Self::of(std::mem::take(&mut self.all));
+            *self = Self::of(std::mem::take(&mut self.all), self.dispute);
         }
         taken
     }
 
     fn join_delta(&mut self, bytes: &[u8], author: &Author<'_>) {
-        // A restored store can apply a change again when it has later generations of the same author.
-        let is_later = |dot: Dot| dot.incarnation() == author.dot.incarnation() && dot > author.dot;
-        let is_seen = |dot: Dot| author.has_seen(dot) && !is_later(dot);
-        if !self.has(&is_seen) {
-            return;
-        }
-        let Some(delta) = MeasuredState::decode(bytes) else { return };
-        let seen = self.all.iter_mut().filter(|generation| is_seen(generation.created));
-        for content in seen.map(|generation| &mut generation.content).chain(&mut self.union) {
-            content.merge(&delta);
-        }
+        let Some(delta) = self.decode_for(bytes, author) else { return };
+        self.dispute.note_delta(self.visible().is_some_and(|visible| visible.disputes(&delta)));
+        self.seen_by(author).for_each(|content| content.merge(&delta));
         if let Some(recent) = self.recent.get_mut() {
             recent.push(bytes);
         }
     }
+
+    fn settle(&mut self, round: u64, bytes: &[u8], author: &Author<'_>) {
+        let (Some(state), Some(visible)) = (self.decode_for(bytes, author), self.visible()) else { return };
+        let (differs, is_complete) = (visible.disputes(&state), state.includes(visible));
+        let wins = self.dispute.note_settlement(round, bytes, differs, is_complete);
+
+        for content in self.seen_by(author) {
+            if wins {
+                content.adopt(&state);
+            } else {
+                content.merge(&state);
+            }
+        }
+        self.recent.take();
+    }
+
+    /// Decodes a delta, unless the generations that its author had seen are all removed.
+    fn decode_for(&self, bytes: &[u8], author: &Author<'_>) -> Option<MeasuredState> {
+        self.has(&|created| is_seen(created, author)).then(|| MeasuredState::decode(bytes)).flatten()
+    }
+
+    /// Returns the states into which a delta of an author is joined.
+    fn seen_by(&mut self, author: &Author<'_>) -> impl Iterator<Item = &mut MeasuredState> {
+        let seen = self.all.iter_mut().filter(|generation| is_seen(generation.created, author));
+        seen.map(|generation| &mut generation.content).chain(&mut self.union)
+    }
+}
+
+/// Returns true if an author had seen the creation of a generation.
+fn is_seen(created: Dot, author: &Author<'_>) -> bool {
+    // A restored store can apply a change again when it has later generations of the same author.
+    let is_later = created.incarnation() == author.dot.incarnation() && created > author.dot;
+    author.has_seen(created) && !is_later
 }
 
 impl Part for Generations {
@@ -142,6 +179,7 @@ impl Part for Generations {
                 self.add(generation.into_iter().collect());
             }
             StateChange::Join(bytes) => self.join_delta(bytes, cx.author),
+            StateChange::Settle { round, state } => self.settle(*round, state, cx.author),
         }
     }
 
@@ -154,7 +192,7 @@ impl Part for Generations {
         match change {
             StateChange::Create(_) if is_old(cx.author.dot) => older.apply(change, cx),
             StateChange::Create(_) => self.apply(change, cx),
-            StateChange::Join(_) => {
+            StateChange::Join(_) | StateChange::Settle { .. } => {
                 older.apply(change, cx);
                 self.apply(change, cx);
             }
@@ -208,7 +246,7 @@ impl Container for Generations {
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
-        Self::of(self.take(is_old))
+        Self::of(self.take(is_old), self.dispute)
     }
 
     fn join(&mut self, other: Self) {

@@ -2,12 +2,16 @@
 
 use fastrand::Rng;
 use quipu_crdt::text::Offset;
-use quipu_crdt::{Cart, Causal, Document, GCounter, Json, Lattice, OrSet, Step, Text, wire};
+use quipu_crdt::{
+    Cart, Causal, Document, GCounter, Json, Lattice, MvRegister, OrSet, ResettableCounter, RwSet, Step, Text,
+    wire,
+};
 
+use super::MeasuredState;
 use crate::testing::{
     bulk, call, frames_of, id, ok, old_store, pair, pass, receive_all, restored, say, store, store_at,
 };
-use crate::{Reply, Store};
+use crate::{Reply, Store, settle_disputes};
 
 const NEWS: Reply = Reply::Integer(1);
 
@@ -165,6 +169,105 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
         assert_eq!(code(&state(&mut paris, "GENERATION", &[&known])), "REMOVED", "{removal}");
         assert_eq!(state(&mut paris, "GET", &[]), bulk("\"tea\""), "{removal}");
         assert_eq!(state(&mut store("tokyo", 1), "JOIN", upload), NEWS, "a site that lags");
+    }
+}
+
+/// The number of classes that [`write_as`] knows.
+const CLASSES: usize = 7;
+
+/// Changes an encoded state of a class as a writer, and returns the delta.
+fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
+    fn decoded<T: wire::Encoded + Default>(bytes: &[u8]) -> T {
+        wire::decode(bytes).unwrap_or_default()
+    }
+
+    let (writer, text) = (id(writer, 1), value.to_string());
+    match class {
+        0 => wire::encode(&decoded::<Causal<OrSet<String>>>(current).add(writer, text).unwrap()),
+        1 => wire::encode(&decoded::<Causal<RwSet<String>>>(current).add(writer, text).unwrap()),
+        2 => wire::encode(&decoded::<Causal<MvRegister<String>>>(current).write(writer, text).unwrap()),
+        3 => wire::encode(
+            &decoded::<Causal<ResettableCounter>>(current).add(writer, i64::from(value) + 1).unwrap(),
+        ),
+        4 => {
+            let (product, quantity) = ((value % 2).to_string(), value + 1);
+            wire::encode(
+                &decoded::<Causal<Cart<String>>>(current).add(writer, product, quantity.into()).unwrap(),
+            )
+        }
+        5 => {
+            let path = [Step::from(if value < 2 { "title" } else { "body" })];
+            wire::encode(&decoded::<Causal<Document>>(current).set(writer, &path, Json::Text(text)).unwrap())
+        }
+        _ => wire::encode(&decoded::<Text>(current).insert(writer, Offset::Chars(0), &text).unwrap()),
+    }
+}
+
+fn content(store: &mut Store) -> Vec<u8> {
+    if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) { bytes } else { Vec::new() }
+}
+
+#[test]
+fn sites_agree_after_clients_have_shared_a_writer_id() {
+    let mut settled = 0;
+    for seed in 0..280 {
+        let (mut rng, class) = (Rng::with_seed(seed as u64), seed % CLASSES);
+        // The last site is a read replica.
+        let mut sites = ["paris", "tokyo", "lima", "replica"].map(|name| store(name, 1));
+        let mut frames = Vec::new();
+        for step in 0..rng.u64(2..20) {
+            let at = rng.usize(..sites.len());
+            if rng.u8(..3) == 0 {
+                rng.shuffle(&mut frames);
+                receive_all(&mut sites[at], &frames[..frames.len() * 3 / 4]);
+            }
+            if rng.u8(..10) == 0 {
+                sites[at] = restored(&sites[at], sites[at].id().node.as_str(), step + 2);
+            }
+            if at < 3 {
+                settle_disputes(&mut sites[at]);
+                let delta = write_as("shared", class, &content(&mut sites[at]), rng.u8(..4));
+                state(&mut sites[at], "JOIN", &[&delta]);
+                frames.extend(frames_of(&mut sites[at]));
+            }
+        }
+
+        let written = frames.len();
+        let is_quiet = (0..10).any(|_| {
+            let before = frames.len();
+            for site in &mut sites {
+                rng.shuffle(&mut frames);
+                receive_all(site, &frames);
+            }
+            for site in &mut sites[..3] {
+                settle_disputes(site);
+                frames.extend(frames_of(site));
+            }
+            frames.len() == before
+        });
+
+        let contents = sites.each_mut().map(content);
+        assert!(is_quiet && contents.iter().all(|one| *one == contents[0]), "seed {seed}: {contents:?}");
+        settled += u32::from(frames.len() > written);
+    }
+    assert!(settled > 50, "{settled}");
+}
+
+#[test]
+fn a_delta_that_arrives_at_two_sites_needs_no_settlement_and_a_new_one_no_comparison() {
+    for class in 0..CLASSES {
+        let mut sites = pair();
+        for value in 0..4 {
+            let current = content(&mut sites[0]);
+            let delta = write_as("ada", class, &current, value);
+            let [known, new] = [&current, &delta].map(|bytes| MeasuredState::decode(bytes));
+            assert!(!known.is_some_and(|known| known.overlaps(&new.unwrap())), "class {class}");
+
+            sites.iter_mut().for_each(|site| _ = state(site, "JOIN", &[&delta]));
+            heal(&mut sites);
+            settle_disputes(&mut sites[0]);
+            assert!(frames_of(&mut sites[0]).is_empty(), "class {class}");
+        }
     }
 }
 

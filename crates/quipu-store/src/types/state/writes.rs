@@ -1,4 +1,4 @@
-//! The writes of states: joins, copies and restored dumps.
+//! The writes of states: joins, settlements, copies and restored dumps.
 
 use quipu_crdt::dynamic::{AnyError, AnyState};
 use quipu_crdt::wire::DecodeError;
@@ -6,10 +6,13 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
-use crate::format::STATES;
+use crate::format::{SETTLEMENTS, STATES};
 use crate::protocol::{ErrorReply, Result};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
+
+/// Maximum number of states that are settled at a time.
+const MAX_SETTLED: usize = 8;
 
 /// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only the news are
 /// written. Returns false if there are none.
@@ -39,6 +42,24 @@ pub(super) fn join_state(store: &mut Store, key: &[u8], bytes: &[u8], limit: usi
     }
     write(store, key, StateChange::Join(Bytes::new(&encoded)));
     Ok(true)
+}
+
+/// Writes a settlement for some states in which sites may differ. A site that writes calls this regularly.
+pub fn settle_disputes(store: &mut Store) {
+    if store.format() < SETTLEMENTS {
+        return;
+    }
+
+    for _ in 0..MAX_SETTLED {
+        let Some(cell) = store.keys.take_disputed() else { return };
+        let due = store.keys.at(cell).and_then(|(key, content)| {
+            let generations = content.part::<Generations>()?;
+            Some((generations.dispute.due_round()?, generations.visible()?.encode(), key.to_vec()))
+        });
+        if let Some((round, state, key)) = due {
+            write(store, &key, StateChange::Settle { round, state: Bytes::new(&state) });
+        }
+    }
 }
 
 /// Returns the reply for a delta or a version that the library has refused. `what` names the argument.
