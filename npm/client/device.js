@@ -15,6 +15,7 @@ import { QuipuError } from "./errors.js";
  * @property {(group: string, change: (records: Records) => Records) => Promise<void>} update
  *   reads a group, and writes the changes that the function returns, in one transaction
  * @property {() => Promise<void>} close waits for earlier writes
+ * @property {() => void} onLoss set by the device, and called when someone else has deleted the records
  */
 
 export class Device {
@@ -24,6 +25,10 @@ export class Device {
   #isFailing = false;
   /** @type {Map<string, (message: any) => void>} */
   #listeners = new Map();
+  /** The functions that return the records of each open group from memory. @type {Map<string, () => Records>} */
+  #backups = new Map();
+  /** The open groups whose records were deleted. @type {Set<string>} */
+  #lost = new Set();
 
   /**
    * @param {Storage | undefined} storage
@@ -33,6 +38,7 @@ export class Device {
   constructor(storage, name, report) {
     this.#storage = storage;
     this.#report = report;
+    if (storage) storage.onLoss = () => this.#noteLoss();
     if (!storage || typeof BroadcastChannel === "undefined") return;
     this.#channel = new BroadcastChannel(`quipu:${name}`);
     this.#channel.onmessage = ({ data: [group, message] }) => this.#listeners.get(group)?.(message);
@@ -48,8 +54,9 @@ export class Device {
    * @param {string} group
    * @param {(records: Records) => void} load called before the first message
    * @param {(message: any) => void} listener
+   * @param {() => Records} [backup] returns the records that must be written again if the storage is deleted
    */
-  async open(group, load, listener) {
+  async open(group, load, listener, backup) {
     /** @type {unknown[]} */
     const early = [];
     this.#listeners.set(group, (message) => early.push(message));
@@ -60,11 +67,13 @@ export class Device {
     load(stored);
     early.forEach(listener);
     this.#listeners.set(group, listener);
+    if (backup) this.#backups.set(group, backup);
   }
 
   /** @param {string} group */
   release(group) {
     this.#listeners.delete(group);
+    this.#backups.delete(group);
   }
 
   /**
@@ -75,7 +84,13 @@ export class Device {
    * @param {unknown} [message]
    */
   async write(group, changes, message) {
-    const isStored = await this.#attempt(this.#storage?.write(group, new Map(changes)));
+    // A change is of no use without the records before it.
+    const backup = this.#lost.delete(group) ? this.#backups.get(group)?.() : undefined;
+    const records = new Map([...(backup ?? []), ...changes]);
+    const isStored = await this.#attempt(this.#storage?.write(group, records));
+    // The write itself may have found the loss.
+    if (this.#lost.has(group)) await this.write(group, []);
+    else if (backup && !isStored) this.#lost.add(group);
     if (message) this.#channel?.postMessage([group, message]);
     return isStored;
   }
@@ -99,6 +114,13 @@ export class Device {
     await new Promise((resolve) => setTimeout(resolve));
     this.#channel?.close();
     this.#channel = undefined;
+  }
+
+  /** Nothing is written again before the next change, because the deletion may be meant, as at a logout. */
+  #noteLoss() {
+    this.#lost = new Set(this.#backups.keys());
+    const message = "the storage was deleted; a key that does not change again loses unsaved changes on exit";
+    this.#report(new QuipuError("STORAGE", message));
   }
 
   /**

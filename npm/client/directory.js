@@ -16,6 +16,9 @@ const MAX_READS = 100;
 /** @implements {Storage} */
 export class DirectoryStorage {
   #root;
+  /** The directories of groups that were there when they were last used. @type {Set<string>} */
+  #known = new Set();
+  onLoss = () => {};
 
   /** @param {string} root */
   constructor(root) {
@@ -49,7 +52,13 @@ export class DirectoryStorage {
   #directory(group) {
     // A key can be longer than a file name, and contain any character.
     const directory = join(this.#root, createHash("sha256").update(group).digest("hex").slice(0, 32));
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined;
+    if (isNew && this.#known.has(directory)) {
+      this.#known.clear();
+      this.onLoss();
+    }
+
+    this.#known.add(directory);
     return directory;
   }
 }

@@ -9,6 +9,7 @@ export class IndexedDbStorage {
   #name;
   /** @type {Promise<IDBDatabase> | undefined} */
   #database;
+  onLoss = () => {};
 
   /** @param {string} name */
   constructor(name) {
@@ -62,6 +63,7 @@ export class IndexedDbStorage {
         database.onclose = database.onversionchange = () => {
           database.close();
           this.#database = undefined;
+          this.onLoss();
         };
         resolve(database);
       };

@@ -90,7 +90,12 @@ export class Outbox {
       clearTimeout(this.#takeover);
       if (!this.saved) this.#takeover = setTimeout(() => this.#sender.schedule(), TAKEOVER_DELAY_MS);
     };
-    await this.#context.device.open(GROUP, (records) => this.#apply({ put: [...records.values()] }), hear);
+    await this.#context.device.open(
+      GROUP,
+      (records) => this.#apply({ put: [...records.values()] }),
+      hear,
+      () => this.#entries,
+    );
     this.wake();
   }
 

@@ -6,6 +6,9 @@
 // - `remote`: the generation of the key on the server, which shows whether it was deleted since.
 //
 // While the connection lasts, deltas travel one by one. After a gap, both sides exchange their versions.
+//
+// A delta is only sent with a stored generation, so a missing key is first created empty. Otherwise a device that
+// has lost the reply to its first upload could not tell a later deletion from a lost request.
 import { Parts } from "../lib/parts.js";
 import { fromBase64, randomId, toBase64 } from "./bytes.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
@@ -73,6 +76,8 @@ export class StateSync {
   #changes = 0;
   /** @type {Remote} */
   #remote = {};
+  /** Resolves when `#remote` is stored. @type {Promise<unknown> | undefined} */
+  #storingRemote;
   /** The markers of all pages. @type {Map<string, number>} */
   #unsaved = new Map();
   /** Local deltas for the next request. @type {DeltaQueue | undefined} undefined if some are missing */
@@ -80,6 +85,8 @@ export class StateSync {
   /** Deltas of the server that wait for the reply to an exchange. @type {DeltaQueue | undefined} */
   #incoming;
   #needsExchange = false;
+  /** The generation in the latest request. @type {string | undefined} */
+  #sentGeneration;
   #isReadOnly = false;
   #storedDeltas = 0;
   #isStorageBehind = false;
@@ -120,6 +127,7 @@ export class StateSync {
       this.#group,
       (records) => this.#restoreFrom(records),
       (message) => this.#hear(message),
+      () => this.#allRecords(),
     );
     this.replica.observe(({ delta, local, origin }) => {
       // A delta that the application has joined is new to the storage and to the server, like a local one.
@@ -198,6 +206,13 @@ export class StateSync {
         throw new QuipuError("WRONGTYPE", message, { key: this.key });
       }
     }
+  }
+
+  /** Returns the records for a storage that has lost them. */
+  #allRecords() {
+    /** @type {Records} */
+    const records = new Map([...this.#unsaved].map((marker) => [idOf(marker), marker]));
+    return records.set("remote", this.#remote).set(`delta-${randomId()}`, this.replica.encode());
   }
 
   /** @param {Message} message */
@@ -328,7 +343,7 @@ export class StateSync {
   /** @param {Remote} remote */
   #setRemote(remote) {
     this.#remote = remote;
-    void this.#context.device.write(this.#group, [["remote", remote]], { remote });
+    this.#storingRemote = this.#context.device.write(this.#group, [["remote", remote]], { remote });
     this.#changed();
   }
 
@@ -382,13 +397,13 @@ export class StateSync {
 
   async #send() {
     if (this.removed) return;
-    const { generation } = this.#remote;
     try {
       if (this.#needsExchange || !this.#outgoing) await this.#exchange();
       else if (this.#outgoing.deltas.length > 0) await this.#sendDeltas(this.#outgoing.deltas);
     } catch (error) {
       this.#outgoing = undefined;
       if (!this.#unwatch) return;
+      const generation = this.#sentGeneration;
       // Another tab may have restored the state meanwhile.
       if (!isRefusal(error) || generation !== this.#remote.generation) {
         this.#needsExchange ||= !isRefusal(error);
@@ -404,7 +419,7 @@ export class StateSync {
     /** @type {Marker} */
     const marker = [this.#page, this.#changes];
     this.#outgoing = new DeltaQueue();
-    await this.#post({ delta: toBase64(this.#merge(deltas)) });
+    await this.#upload(toBase64(this.#merge(deltas)), !this.#remote.generation);
     this.#confirm([marker]);
   }
 
@@ -419,9 +434,8 @@ export class StateSync {
     // Without local changes, the site may still lack something: it can lag, or be restored from a backup.
     if (markers.length > 0 || !this.#isReadOnly) {
       const delta = toBase64(version ? this.replica.since(fromBase64(version)) : this.replica.encode());
-      const isEmpty = delta === toBase64(this.#withEmpty((empty) => empty.encode()));
       try {
-        if (!isEmpty) await this.#post({ delta });
+        if (delta !== this.#emptyDelta()) await this.#upload(delta, !version);
       } catch (error) {
         this.#isReadOnly = isRefusal(error) && error.code === "NOPERM" && markers.length === 0;
         if (!this.#isReadOnly) throw error;
@@ -429,6 +443,28 @@ export class StateSync {
     }
     this.#confirm(markers);
     if (this.error === earlierError) this.#setError(undefined);
+  }
+
+  /**
+   * Sends a delta, once the device knows the generation that gets it.
+   *
+   * @param {string} delta
+   * @param {boolean} mayBeMissing true if the site may lack the key
+   */
+  async #upload(delta, mayBeMissing) {
+    try {
+      if (mayBeMissing) await this.#post({ delta: this.#emptyDelta(), create: true });
+    } catch (error) {
+      // An earlier release of the server does not know `create`.
+      if (!isRefusal(error) || error.status !== 400) throw error;
+    }
+
+    await this.#storingRemote;
+    await this.#post({ delta });
+  }
+
+  #emptyDelta() {
+    return toBase64(this.#withEmpty((empty) => empty.encode()));
   }
 
   /** Joins what this replica lacks. Returns the server's version, unless the key is missing. */
@@ -449,11 +485,11 @@ export class StateSync {
   }
 
   /**
-   * @param {{ delta?: string, version?: string }} body
+   * @param {{ delta?: string, version?: string, create?: boolean }} body
    * @returns {Promise<{ delta?: string, version?: string }>}
    */
   async #post(body) {
-    const { generation } = this.#remote;
+    const generation = (this.#sentGeneration = this.#remote.generation);
     const reply = await this.#context.connection.post(`/v1/states/${encodeURIComponent(this.key)}`, {
       ...body,
       generation,

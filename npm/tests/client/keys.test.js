@@ -226,6 +226,17 @@ describe("keys of the server", { concurrency: true }, () => {
     assert.deepEqual([theirs.value, codes(client), await redis(paris, "GET", "mine")], [0, ["NOPERM"], "1"]);
   });
 
+  test("a refusal is reported although the reply that had it was lost", async (t) => {
+    const link = await network(t, paris);
+    const client = device(t, link, { token: tokenFor({ read: ["unheard"], write: ["mine"] }) });
+    const theirs = await client.counter("unheard");
+    const losses = ["reply"];
+    link.lose = () => losses.pop();
+    theirs.add(7);
+    await assert.rejects(client.sync(), { code: "NOPERM", command: ["INCRBY", "unheard", "7"] });
+    assert.deepEqual([theirs.value, codes(client), losses], [0, ["NOPERM"], []]);
+  });
+
   test("a key that is forbidden or has another type has an error, and the others work", async (t) => {
     await redis(paris, "MSET", "wrong:word", "hello", "wrong:fine", "3");
     const client = device(t, paris, { token: tokenFor({ read: ["wrong:*"] }) });

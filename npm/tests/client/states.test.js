@@ -1,15 +1,19 @@
 // States of the library in Node, against real sites. These tests need the built package.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, symlinkSync } from "node:fs";
+import { readdirSync, rmSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { after, describe, test } from "node:test";
-import { Cart, Text } from "quipu-crdt";
+import { setImmediate } from "node:timers/promises";
+import { Cart, GSet, Text } from "quipu-crdt";
 import { Site, TOKEN_SECRET } from "../../../examples/launcher/site.js";
 import { device, eventually, network, newStorage, redis, tokenFor } from "./support.js";
 
 const [paris, tokyo] = await Site.startCluster(["paris", "tokyo"]);
 after(() => Promise.all([paris.kill(), tokyo.kill()]));
+
+/** The encoding of an empty `GSet`, in base64. */
+const EMPTY_SET = "AQQA";
 
 const lines = (value) => Object.fromEntries(value.map(({ product, quantity }) => [product, quantity]));
 const stored = async (site, key) => JSON.parse((await redis(site, "QUIPU.STATE", "GET", key)) || "null");
@@ -53,7 +57,9 @@ describe("states", { concurrency: true }, () => {
     assert.equal(await redis(paris, "EXISTS", "saved"), "0");
     const confirmed = [];
     text.subscribe((value) => text.saved && confirmed.push(value));
-    link.holding = "replies";
+    link.lose = (_, body) => {
+      if (!JSON.parse(body).create) link.holding = "replies";
+    };
     text.insert(0, "a");
     await eventually(() => stored(paris, "saved"), "a");
     text.insert(1, "b");
@@ -154,6 +160,50 @@ describe("states", { concurrency: true }, () => {
     again.restore();
     await later.sync();
     assert.deepEqual(lines((await stored(paris, "deleted")).lines), { milk: 1, tea: 1 });
+  });
+
+  test("a deleted key stays deleted although the reply to its first upload was lost", async (t) => {
+    for (const isLoaded of [false, true]) {
+      const [link, storage, key] = [await network(t, paris), newStorage(), `first-${isLoaded}`];
+      link.isDown = !isLoaded;
+      const client = device(t, link, { storage });
+      const set = await client.open(key, GSet);
+      if (isLoaded) await client.sync();
+
+      link.lose = (_, body) => (JSON.parse(body).delta?.length > EMPTY_SET.length ? "reply" : undefined);
+      set.add("milk");
+      link.isDown = false;
+      await eventually(() => stored(paris, key), ["milk"]);
+      link.cut();
+      await client.close();
+      await redis(paris, "DEL", key);
+
+      const later = device(t, paris, { storage });
+      await later.open(key, GSet);
+      await assert.rejects(later.sync(), { code: "REMOVED" });
+      assert.equal(await redis(paris, "EXISTS", key), "0");
+    }
+  });
+
+  test("a storage that is deleted under a client gets the whole state with the next change", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    link.cut();
+    const client = device(t, link, { storage });
+    const [set, likes] = [await client.open("cleared", GSet), await client.counter("cleared likes")];
+    for (const element of ["milk", "tea"]) {
+      if (element === "tea") rmSync(storage, { recursive: true });
+      set.add(element);
+      likes.add();
+      await setImmediate();
+    }
+    await client.close();
+
+    const later = device(t, paris, { storage });
+    await later.open("cleared", GSet);
+    await later.sync();
+    assert.deepEqual(await stored(paris, "cleared"), ["milk", "tea"]);
+    assert.equal(await redis(paris, "GET", "cleared likes"), "2");
+    assert.deepEqual(client.errors.map(({ code }) => code), ["STORAGE"]);
   });
 
   test("a new state under a deleted key does not mix with the old one, which all tabs discard", async (t) => {

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual, promisify } from "node:util";
 import { connect } from "quipu-crdt/client";
@@ -63,7 +64,7 @@ export async function network(t, site) {
   const held = [];
   const link = {
     isDown: false,
-    /** Called for each request except streams. "request" loses it, and "reply" loses its response. */
+    /** Called with the URL and body of each request except streams. "request" loses it, and "reply" loses its response. */
     lose: () => undefined,
     /** Delays the events, or the responses to other requests, until `release`. */
     holding: undefined,
@@ -77,10 +78,12 @@ export async function network(t, site) {
       server.closeAllConnections();
     },
   };
-  const server = createServer((incoming, response) => {
+  const server = createServer(async (incoming, response) => {
+    const body = await text(incoming).catch(() => undefined);
+    if (body === undefined) return;
     const { method, headers, url } = incoming;
     const isChange = method === "POST" && url !== "/v1/events";
-    const lost = isChange ? link.lose(url) : undefined;
+    const lost = isChange ? link.lose(url, body) : undefined;
     if (link.isDown || lost === "request") return response.destroy();
     if (isChange) link.posts.push(url);
     const pass = (send) => link.holding === (isChange ? "replies" : "events") ? held.push(send) : send();
@@ -91,7 +94,7 @@ export async function network(t, site) {
       reply.on("end", () => pass(() => response.end())).on("error", () => response.destroy());
     });
     response.on("close", () => outgoing.destroy());
-    incoming.pipe(outgoing.on("error", () => response.destroy()));
+    outgoing.on("error", () => response.destroy()).end(body);
   });
   link.url = `http://127.0.0.1:${await listen(server)}`;
   t.after(() => server.close().closeAllConnections());

@@ -1,7 +1,7 @@
 //! A client without a socket. It runs the requests of one connection like the commands of any other client:
 //! replies wait for the WAL, and commands run at their homes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::FutureExt;
@@ -70,6 +70,8 @@ impl CallerHandle {
 pub(super) struct HttpClient {
     pub(super) server: ServerHandle,
     pub(super) session: Session,
+    /// True if the current job goes on after the end of the connection.
+    pub(super) must_finish: Rc<Cell<bool>>,
     outgoing: Rc<Outgoing>,
 }
 
@@ -77,12 +79,13 @@ impl HttpClient {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
         let session = Session::over_http(&server.borrow(), client);
         let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.client()));
-        Self { server, session, outgoing }
+        Self { server, session, must_finish: Rc::default(), outgoing }
     }
 
     pub(super) async fn work(&mut self, mut jobs: mpsc::Receiver<Job>) {
         while let Some(job) = jobs.recv().await {
             job(self).await;
+            self.must_finish.set(false);
         }
     }
 

@@ -8,6 +8,7 @@
 //! - `token.rs`: signed tokens. `permits.rs`: their commands and limits.
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints. `watch.rs`: a stream of events. `values.rs`: the event of a key.
+//! - `refusals.rs`: the errors that a retry of an outbox gets again.
 //!
 //! Imports: `acl`, `client`, `clock`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `status`,
 //! `tasks`.
@@ -23,6 +24,7 @@ mod openapi;
 mod permits;
 mod presence;
 mod problem;
+mod refusals;
 mod sources;
 mod states;
 mod status;
@@ -61,7 +63,7 @@ use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};
 use crate::registry::{Buffer, Buffers, Client};
 use crate::server::ServerHandle;
-use crate::tasks::{Boxed, block_on, isolate, spawn};
+use crate::tasks::{Boxed, block_on, isolate, poll_until, spawn};
 
 /// The timeout of [`serve_router`].
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -154,8 +156,13 @@ impl HttpListener {
         };
         let mut caller = HttpClient::new(Rc::clone(&server), &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
+        let must_finish = Rc::clone(&caller.must_finish);
+        let conversation = async {
+            converse(reader, writer, limit, &respond).await;
+            poll_until(limit, &mut || !must_finish.get()).await;
+        };
         let has_panicked = tokio::select! {
-            () = converse(reader, writer, limit, &respond) => false,
+            () = conversation => false,
             done = isolate(caller.work(jobs)) => done.is_none(),
             () = client.killed() => false,
         };

@@ -2,8 +2,12 @@
 //!
 //! A *source* numbers its commands, and its *position* is the number of the last one that has run. A batch is
 //! a transaction that begins with `QUIPU.FROM`, so the position changes together with the keys.
+//!
+//! The same transaction stores the [refusals](super::refusals) that are known by then. Those that only its
+//! execution shows, such as `WRONGTYPE`, follow in a second one, before the response.
 
 use axum::http::{Method, StatusCode};
+use quipu_store::OUTBOX_PREFIX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,11 +17,9 @@ use super::endpoint::{Endpoint, HttpCall, Json};
 use super::json::{Reply, Text, read_replies};
 use super::permits::{Effect, Permits, admit_requests, effect_of};
 use super::problem::Problem;
+use super::refusals::Refusals;
 use super::token::Grant;
 use crate::net::resp::encode;
-
-/// The beginning of the keys that hold positions.
-const PREFIX: &str = "quipu:source:";
 
 /// The time from a source's last batch until it is forgotten, in seconds: 30 days.
 const LIFETIME: &[u8] = b"2592000";
@@ -47,7 +49,7 @@ pub(super) fn random_name(name: &[u8]) -> Result<&str, Problem> {
 
 /// Returns the key that holds the position of a source.
 pub(super) fn key_of(source: &str) -> String {
-    format!("{PREFIX}{source}")
+    format!("{OUTBOX_PREFIX}{source}")
 }
 
 /// Returns the position in the value of a source's key. An unknown source is at 0.
@@ -80,8 +82,17 @@ enum Fate {
     Result(#[schemars(with = "Value")] Reply),
     /// The command was refused, and will never run.
     Error(String),
-    /// An earlier request had this command.
+    /// An earlier request has run this command.
     Repeated(bool),
+}
+
+/// The outcome of one transaction of a batch.
+enum BatchAttempt {
+    Ran,
+    /// The source is elsewhere, or a command was refused when it was queued.
+    NotRun,
+    /// Nothing has run, because the user may not store refusals.
+    MayNotStore,
 }
 
 async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>, Problem> {
@@ -138,17 +149,22 @@ impl SourceBatch {
         source: &[u8],
         mut fates: Vec<Option<Fate>>,
     ) -> Result<BatchResults, Problem> {
+        caller.must_finish.set(true);
         let last = self.first - 1 + self.commands.len() as u64;
         // Most batches follow the previous one, which saves a round trip to the source's home.
         let mut position = self.first - 1;
+        let mut may_store = true;
+
         for _ in 0..ATTEMPTS {
-            if self.try_after(caller, source, [position, last], &mut fates).await? {
-                position = last;
-            } else {
-                let [stored] = caller.call_all([encode(&[b"QUIPU.FROM", source])]).await?;
-                position = position_in(stored);
-                let repeated = (self.first..=position).zip(&mut fates);
-                repeated.for_each(|(_, fate)| *fate = Some(Fate::Repeated(true)));
+            let known = self.refusals(&fates);
+            let store = (may_store && !known.is_empty()).then(|| store_command(source, &known));
+            match self.try_after(caller, source, [position, last], store, &mut fates).await? {
+                BatchAttempt::Ran => {
+                    position = last;
+                    store_late(caller, source, &known, &self.refusals(&fates)).await;
+                }
+                BatchAttempt::NotRun => position = self.recall(caller, source, &mut fates).await?,
+                BatchAttempt::MayNotStore => may_store = false,
             }
             if position >= last {
                 return Ok(BatchResults { position, results: fates.into_iter().flatten().collect() });
@@ -157,15 +173,40 @@ impl SourceBatch {
         Err(Problem::of_reply("UNBLOCKED other requests keep moving this source"))
     }
 
-    /// Runs the commands without a fate, and moves the source from `position` to `last`. Returns false if
-    /// nothing ran, because the source is elsewhere or a command was refused when it was queued.
+    /// Returns the source's position, and gives the commands up to it the fates that they had.
+    async fn recall(
+        &self,
+        caller: &mut HttpClient,
+        source: &[u8],
+        fates: &mut [Option<Fate>],
+    ) -> Result<u64, Problem> {
+        // The reply of the home arrives after everything that it knew, so the second read is not stale.
+        let reads = [encode(&[b"QUIPU.FROM", source]), encode(&[&b"GET"[..], &Refusals::key_of(source)])];
+        let [position, refusals] = caller.call_all(reads).await?;
+        let (position, mut refusals) = (position_in(position), Refusals::decode(refusals));
+
+        for (number, fate) in (self.first..=position).zip(fates) {
+            *fate = Some(refusals.take(number).map_or(Fate::Repeated(true), Fate::Error));
+        }
+        Ok(position)
+    }
+
+    fn refusals(&self, fates: &[Option<Fate>]) -> Refusals {
+        Refusals::new((self.first..).zip(fates).filter_map(|(number, fate)| match fate {
+            Some(Fate::Error(error)) => Some((number, error.as_str())),
+            _ => None,
+        }))
+    }
+
+    /// Runs the commands without a fate and the command `store`, and moves the source from `position` to `last`.
     async fn try_after(
         &self,
         caller: &mut HttpClient,
         source: &[u8],
         [position, last]: [u64; 2],
+        store: Option<Vec<u8>>,
         fates: &mut [Option<Fate>],
-    ) -> Result<bool, Problem> {
+    ) -> Result<BatchAttempt, Problem> {
         let [position, last] = [position, last].map(|number| number.to_string());
         let mut input = encode(&["MULTI"]);
         input.extend(encode(&[b"QUIPU.FROM", source, last.as_bytes(), b"AFTER", position.as_bytes()]));
@@ -175,13 +216,18 @@ impl SourceBatch {
             input.extend(encode(command));
             open.push(fate);
         }
+        input.extend(store.unwrap_or_default());
         input.extend(encode(&["EXEC"]));
+
         let mut replies = read_replies(&caller.run(input).await);
         let executed = replies.pop();
         let mut is_refused = false;
         for (at, reply) in replies.into_iter().enumerate() {
             let Reply::Error(error) = reply else { continue };
             let is_final = error.starts_with("ERR") || error.starts_with("NOPERM");
+            if is_final && at == 3 + open.len() {
+                return Ok(BatchAttempt::MayNotStore);
+            }
             let fate = at.checked_sub(3).and_then(|at| open.get_mut(at)).filter(|_| is_final);
             let fate = fate.ok_or_else(|| Problem::of_reply(&error))?;
             **fate = Some(Fate::Error(error));
@@ -190,7 +236,7 @@ impl SourceBatch {
         let results = match executed {
             Some(Reply::List(results)) => results,
             Some(Reply::Error(error)) if !is_refused => return Err(Problem::of_reply(&error)),
-            _ => return Ok(false),
+            _ => return Ok(BatchAttempt::NotRun),
         };
         for (fate, result) in open.into_iter().zip(results.into_iter().skip(2)) {
             *fate = Some(if let Reply::Error(error) = result {
@@ -199,6 +245,22 @@ impl SourceBatch {
                 Fate::Result(result)
             });
         }
-        Ok(true)
+        Ok(BatchAttempt::Ran)
+    }
+}
+
+/// Returns the command that stores the refusals of a source.
+fn store_command(source: &[u8], refusals: &Refusals) -> Vec<u8> {
+    encode(&[&b"SET"[..], &Refusals::key_of(source), &refusals.encode(), b"EX", LIFETIME])
+}
+
+/// Stores the refusals of a batch that has run, unless its transaction has stored them all.
+async fn store_late(caller: &mut HttpClient, source: &[u8], stored: &Refusals, all: &Refusals) {
+    if all != stored {
+        // Reading the position takes the transaction to the home. If it fails, the response still has the errors.
+        let position = encode(&[b"QUIPU.FROM", source]);
+        caller
+            .run([encode(&["MULTI"]), position, store_command(source, all), encode(&["EXEC"])].concat())
+            .await;
     }
 }

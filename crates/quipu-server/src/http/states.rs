@@ -53,6 +53,9 @@ struct Offer {
     version: Option<Base64>,
     /// The generation from an earlier response. If that state was removed, the status is 410.
     generation: Option<String>,
+    /// True if even an empty delta creates a missing key. The client then has a generation for its first upload.
+    #[serde(default)]
+    create: bool,
 }
 
 /// The server's half of an exchange.
@@ -98,6 +101,7 @@ impl Offer {
             let limit = max_key_size(&caller.server.borrow()).to_string();
             let mut join = vec![COMMAND, b"JOIN", key, &delta.0, b"MAXSIZE", limit.as_bytes()];
             join.extend(known.iter().flat_map(|known| [&b"GENERATION"[..], known]));
+            join.extend(self.create.then_some(&b"CREATE"[..]));
             let [news, current] = caller.call_all([encode(&join), generation(None)]).await?;
             exchanged.news = news == Reply::Integer(1);
             current

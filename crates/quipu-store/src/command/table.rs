@@ -464,7 +464,7 @@ const QUIPU: &[(Spec, Handler)] = &[
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
     (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES).event('g', "join")
-        .doc("key bytes [GENERATION generation] [MAXSIZE bytes]", "Merges a delta or a whole state"), OnKeys(state::join)),
+        .doc("key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]", "Merges a delta or a whole state"), OnKeys(state::join)),
     (Spec::new("quipu.state|get", 3, READ).key(2, READS).doc("key", "Reads the value as JSON"), OnKeys(state::get)),
     (Spec::new("quipu.state|version", 3, READ).key(2, READS).doc("key", "Reads the version"), OnKeys(state::version)),
     (Spec::new("quipu.state|since", 4, READ).key(2, READS).doc("key version", "Reads what a replica of this version lacks"), OnKeys(state::since)),

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::failover::Voters;
 use crate::http::{Events, open};
 use crate::process::Process;
+use crate::proxy::Proxy;
 use crate::{Site, TempDir, wait_for};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
@@ -18,6 +19,7 @@ const SOURCE: &str = "source-0123456789";
 /// Deltas of a `GSet` in base64: each adds one element.
 const MILK: &str = "AQQBBG1pbGs=";
 const TEA: &str = "AQQBA3RlYQ==";
+const EMPTY: &str = "AQQA";
 
 /// A page with a token.
 struct Page<'a> {
@@ -94,6 +96,19 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
 }
 
 #[test]
+fn a_first_upload_has_a_generation_if_the_key_was_created_empty() {
+    let site = Site::start("paris", OPTIONS);
+    let ada = Page::new(&site, "ada");
+    assert_eq!(ada.exchange(&json!({ "delta": EMPTY }), 200)["generation"], Value::Null);
+    let generation = ada.exchange(&json!({ "delta": EMPTY, "create": true }), 200)["generation"].clone();
+
+    let upload = json!({ "delta": MILK, "generation": generation });
+    ada.exchange(&upload, 200);
+    site.client().expect(&[("DEL cart", ":1")]);
+    assert_eq!(ada.exchange(&upload, 410)["code"], "REMOVED");
+}
+
+#[test]
 fn sites_agree_on_a_state_after_two_pages_have_shared_a_writer_id() {
     // Two first additions to an `OrSet` by one writer.
     let [milk, tea] =
@@ -159,11 +174,71 @@ fn commands_of_a_source_count_once_at_any_site() {
         [&results["results"][0], &results["results"][5]],
         [&json!({ "repeated": true }), &json!({ "result": 2 })]
     );
+    // The response was lost.
+    let again = here.send(1, &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]));
+    assert!((1..5).all(|at| again["results"][at] == results["results"][at]), "{again}");
     assert_eq!(here.send(6, &json!([like])), json!({ "position": 6, "results": [{ "repeated": true }] }));
     // The client has dropped commands that were too old.
     assert_eq!(here.send(9, &json!([like])), json!({ "position": 9, "results": [{ "result": 3 }] }));
     let ttl = paris.client().call(&format!("TTL quipu:source:{SOURCE}"));
     assert!(ttl.starts_with(":259"), "{ttl}");
+}
+
+#[test]
+fn a_refusal_is_reported_until_a_response_arrives_although_its_batch_grows() {
+    let site = Site::start("paris", OPTIONS);
+    let ada = Page::new(&site, "ada");
+    let (like, denied) = (json!(["INCR", "likes"]), json!(["INCR", "other"]));
+    let error = ada.send(1, &json!([denied]))["results"][0].clone();
+    ada.send(1, &json!([denied, like, denied]));
+
+    // A new token changes nothing about the commands that were refused.
+    let results = ada.send(1, &json!([like, like, like, like]))["results"].clone();
+    assert_eq!(results, json!([error, { "repeated": true }, error, { "result": 2 }]));
+
+    site.client().expect(&[("ACL SETUSER default -set", "+OK")]);
+    assert_eq!(ada.send(5, &json!([denied, like]))["results"], json!([error, { "result": 3 }]));
+}
+
+#[test]
+fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
+    let [to_paris, to_tokyo] = [Proxy::start(), Proxy::start()];
+    let home = Site::start("paris", &format!("{OPTIONS} --announce 127.0.0.1:{}", to_paris.port));
+    to_paris.lead_to(home.port);
+    let options =
+        format!("{OPTIONS} --announce 127.0.0.1:{} --peer 127.0.0.1:{}", to_tokyo.port, to_paris.port);
+    let tokyo = Site::start("tokyo", &options);
+    to_tokyo.lead_to(tokyo.port);
+    tokyo.client().until("SETNX likes:text words", |reply| reply.starts_with(':'));
+    to_paris.shape(300, None);
+    to_tokyo.shape(300, None);
+
+    let batch = json!({ "first": 1, "commands": [["INCR", "likes:text"], ["INCR", "likes"]] }).to_string();
+    let token = Page::new(&tokyo, "ada").token;
+    let page = open(
+        tokyo.http_port("openapi.json"),
+        &format!("POST /v1/sources/{SOURCE}?token={token}"),
+        "",
+        &batch,
+    );
+    home.client().until("GET likes", |reply| reply == "\"1\"");
+    drop(page);
+    home.client()
+        .until(&format!("GET quipu:source:{SOURCE}:refused"), |reply| reply.contains("not an integer"));
+}
+
+#[test]
+fn an_outbox_is_never_evicted() {
+    let site = Site::start("paris", &format!("{OPTIONS} --maxmemory-policy volatile-lru"));
+    let (ada, batch) = (Page::new(&site, "ada"), json!([["INCR", "likes"], ["INCR", "other"]]));
+    let error = ada.send(1, &batch)["results"][1].clone();
+
+    let mut client = site.client();
+    client.expect(&[("SET cached 1 EX 600", "+OK"), ("CONFIG SET maxmemory 1", "+OK")]);
+    client.until("SET new 1", |reply| reply.starts_with("-OOM"));
+    client.expect(&[("EXISTS cached", ":0"), ("CONFIG SET maxmemory 0", "+OK")]);
+    client.until("SET new 1", |reply| reply == "+OK");
+    assert_eq!(ada.send(1, &batch)["results"], json!([{ "repeated": true }, error]));
 }
 
 #[test]

@@ -14,20 +14,23 @@ const REMOVED: ErrorReply =
 const NO_GENERATION: ErrorReply =
     ErrorReply::new("BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned");
 
-/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes]`: replies whether there were news.
+/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: replies whether there were news.
 pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut options = OptionParser(&args[2..]);
     let mut limit = usize::MAX;
+    let mut creates = false;
     while options.has_more() {
         if let Some(known) = options.value("generation") {
             check_generation(store, args[0], known)?;
         } else if let Some(bytes) = options.value("maxsize") {
             limit = unsigned(bytes, "ERR MAXSIZE must be a number of bytes")?;
+        } else if options.flag("create") {
+            creates = true;
         } else {
             return Err(ErrorReply::MISUSE);
         }
     }
-    reply(out, join_state(store, args[0], args[1], limit)?)
+    reply(out, join_state(store, args[0], args[1], limit, creates)?)
 }
 
 /// `QUIPU.STATE GET key`: replies with the value as JSON.

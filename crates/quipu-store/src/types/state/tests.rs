@@ -172,6 +172,21 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
     }
 }
 
+#[test]
+fn a_key_created_empty_has_a_generation_before_it_has_content() {
+    let (mut sites, mut ada) = (pair(), Editor::new("ada"));
+    let empty = wire::encode(&Text::default());
+    assert_eq!(state(&mut sites[0], "JOIN", &[&empty, b"CREATE"]), NEWS);
+    let known = bytes(state(&mut sites[0], "GENERATION", &[]));
+    heal(&mut sites);
+    assert_eq!(state(&mut sites[1], "JOIN", &[&empty, b"CREATE"]), Reply::Integer(0));
+
+    let upload: &[&[u8]] = &[&ada.append("milk"), b"GENERATION", &known];
+    assert_eq!(state(&mut sites[1], "JOIN", upload), NEWS);
+    say(&mut sites[1], "DEL k");
+    assert_eq!(code(&state(&mut sites[1], "JOIN", upload)), "REMOVED");
+}
+
 /// The number of classes that [`write_as`] knows.
 const CLASSES: usize = 7;
 

@@ -15,13 +15,19 @@ use crate::types::{AnyChange, Change};
 const MAX_SETTLED: usize = 8;
 
 /// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only the news are
-/// written. Returns false if there are none.
-pub(super) fn join_state(store: &mut Store, key: &[u8], bytes: &[u8], limit: usize) -> Result<bool> {
+/// written. Returns false if there are none. An empty state creates a missing key only with `creates`.
+pub(super) fn join_state(
+    store: &mut Store,
+    key: &[u8],
+    bytes: &[u8],
+    limit: usize,
+    creates: bool,
+) -> Result<bool> {
     require_format(store)?;
     let current = store.part(key)?.and_then(Generations::visible);
     let delta = AnyState::decode(bytes).map_err(|error| refusal("delta", &error))?;
     let Some(current) = current else {
-        if delta.is_bottom() {
+        if delta.is_bottom() && !creates {
             return Ok(false);
         }
         let state = encode_for_readers(delta);

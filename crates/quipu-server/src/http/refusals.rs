@@ -1,0 +1,45 @@
+//! The errors of a source's latest batch with refused commands. A client that has lost the response gets them
+//! with its retry.
+//!
+//! A client sends its next batch only after a response, so one batch is enough.
+
+use std::collections::BTreeMap;
+
+use super::json::Reply;
+
+/// Maximum length of a stored error, in bytes. Errors can quote arguments.
+const MAX_ERROR: usize = 256;
+
+/// The errors by the numbers of their commands. They are stored as JSON.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct Refusals(BTreeMap<u64, String>);
+
+impl Refusals {
+    /// Returns the key that holds the refusals, beside the key of their source.
+    pub(super) fn key_of(source: &[u8]) -> Vec<u8> {
+        [source, b":refused"].concat()
+    }
+
+    pub(super) fn new<'a>(errors: impl Iterator<Item = (u64, &'a str)>) -> Self {
+        let shorten = |error: &str| error[..error.floor_char_boundary(MAX_ERROR)].to_owned();
+        Self(errors.map(|(number, error)| (number, shorten(error))).collect())
+    }
+
+    /// Reads the value of that key. A missing or damaged one has no refusals.
+    pub(super) fn decode(value: Reply) -> Self {
+        Self(value.text().and_then(|json| serde_json::from_slice(&json.0).ok()).unwrap_or_default())
+    }
+
+    pub(super) fn take(&mut self, number: u64) -> Option<String> {
+        self.0.remove(&number)
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        // Numbers and texts can always be written.
+        serde_json::to_vec(&self.0).unwrap_or_default()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
