@@ -80,6 +80,7 @@ pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
 pub use home::routing::{Place, SEVERAL};
+pub use home::script_reads::UndeclaredRead;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC, Input,

@@ -102,3 +102,6 @@ pub(crate) const SOURCE_MARKS: u8 = 7;
 
 /// The first format in which sites settle two contents of a state under one writer ID.
 pub(crate) const SETTLEMENTS: u8 = 7;
+
+/// The first format in which a home lists the reads of scripts on keys that they do not declare.
+pub const SCRIPT_READS: u8 = 7;

@@ -155,6 +155,16 @@ impl Tracking {
         }
     }
 
+    /// Returns true if the keys that a client reads with its running command are tracked.
+    pub(crate) fn tracks_reads(&self, client: u64) -> bool {
+        self.mode(client).is_some_and(|mode| match mode.scope {
+            Scope::Read => true,
+            Scope::OptIn => mode.has_choice,
+            Scope::OptOut => !mode.has_choice,
+            Scope::Prefixes(_) => false,
+        })
+    }
+
     pub(crate) fn note_reads(
         &self,
         store: &mut Store,
@@ -163,13 +173,9 @@ impl Tracking {
         database: usize,
         keys: &[&[u8]],
     ) {
-        let is_wanted = self.mode(client).is_some_and(|mode| match mode.scope {
-            Scope::Read => true,
-            Scope::OptIn => mode.has_choice,
-            Scope::OptOut => !mode.has_choice,
-            Scope::Prefixes(_) => false,
-        });
-        let Some(database) = store.database(database).ok().filter(|_| is_wanted) else { return };
+        let Some(database) = store.database(database).ok().filter(|_| self.mode(client).is_some()) else {
+            return;
+        };
         // 0 means no limit, as in Redis.
         let max = if self.max_keys == 0 { usize::MAX } else { self.max_keys };
         let max_bytes =
@@ -262,7 +268,7 @@ impl Tracking {
     }
 
     /// Sends an invalidation to a client, or to the target of its redirection. `None` stands for all keys.
-    fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
+    pub(crate) fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
         let Some(mode) = self.clients.get_mut(&client) else { return };
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.

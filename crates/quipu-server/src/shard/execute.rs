@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use quipu_crdt::NodeName;
-use quipu_site::Refusal;
-use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output};
+use quipu_site::{Refusal, Task, UndeclaredRead};
+use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
 
 use super::Shard;
 use super::global::Global;
@@ -60,12 +60,12 @@ impl Shard {
         command: &CommandSpec,
         args: &[&[u8]],
     ) {
-        if global.tracking.is_on() && !command.writes {
+        if global.tracking.is_on() && !command.writes && global.tracking.tracks_reads(client) {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
     }
 
-    /// Notes the keys that a forwarded script declares. The home does not tell which of them the script reads.
+    /// Notes the keys that a forwarded script declares. Returns true if the home must list its other reads.
     pub(crate) fn track_script(
         &mut self,
         global: &Global,
@@ -73,9 +73,37 @@ impl Shard {
         database: usize,
         command: &CommandSpec,
         args: &[&[u8]],
-    ) {
-        if global.tracking.is_on() && command.is_script() {
+    ) -> bool {
+        let is_tracked =
+            global.tracking.is_on() && command.is_script() && global.tracking.tracks_reads(client);
+        if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
+        }
+        is_tracked && self.site.store.format() >= SCRIPT_READS
+    }
+
+    /// Notes the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
+    #[cold]
+    pub(crate) fn track_result(&mut self, global: &mut Global, client: u64, task: &Task, result: &[u8]) {
+        let Some(reads) = self.site.undeclared_reads(task, result) else {
+            return global.tracking.send(&global.clients, client, None);
+        };
+
+        let mut stale = BTreeSet::new();
+        for UndeclaredRead { database, keys, is_stale } in reads {
+            if is_stale {
+                stale.extend(keys);
+            } else {
+                self.track_keys(
+                    global,
+                    client,
+                    database,
+                    &keys.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+                );
+            }
+        }
+        for key in stale {
+            global.tracking.send(&global.clients, client, Some([key].into()));
         }
     }
 

@@ -14,6 +14,7 @@ use quipu_store::{
 use super::channels;
 use super::readiness::Readiness;
 use super::routing::CommandCall;
+use super::script_reads::{ReadList, is_list_reads};
 use super::watch::is_digest;
 use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch};
 use crate::replica::Replica;
@@ -107,10 +108,16 @@ impl Executor {
             is_in_script: false,
             has_written: false,
             ceiling: None,
+            reads: task.asks_for_reads().then(ReadList::default),
             readiness,
             scope,
         };
         for args in &task.commands {
+            if let Some(reads) = client.reads.as_ref().filter(|_| is_list_reads(args)) {
+                reads.write(&mut reply);
+                continue;
+            }
+
             let args = arg_slices(args);
             let begin = reply.0.len();
             client.execute_within_limit(&args, &mut reply);
@@ -223,6 +230,8 @@ struct TaskCaller<'a> {
     /// The allocated memory beyond which commands that need more fail, without a draft's copies. It is set by
     /// the first of them.
     ceiling: Option<i128>,
+    /// The reads of scripts, if the task asks for them.
+    reads: Option<ReadList>,
     readiness: &'a Readiness,
     scope: TaskScope<'a>,
 }
@@ -264,6 +273,9 @@ impl TaskCaller<'_> {
         self.is_in_script = command.is_some_and(CommandSpec::is_script);
         match command {
             Some(command) if command.is_script() && command.takes(args.len()) => {
+                if let Some(reads) = &mut self.reads {
+                    reads.begin_script(&command.keys_of(args));
+                }
                 match Script::begin(self.scope.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
                     Err(problem) => out.error(&problem),
@@ -323,10 +335,17 @@ impl Caller for TaskCaller<'_> {
         self.has_written |= command.writes;
         let call = CommandCall { database, command, arguments: &args[1..] };
         let TaskScope { store, source, replica, .. } = &mut self.scope;
-        match (self.readiness.refusal(call, store, replica), source) {
-            (Some(problem), _) => out.error(&problem),
-            (None, Some(source)) => draft::run(store, source, database, command, &args[1..], out),
-            (None, None) => quipu_store::run(store, database, command, &args[1..], out),
+        if let Some(problem) = self.readiness.refusal(call, store, replica) {
+            return out.error(&problem);
+        }
+
+        let mut run = |out: &mut dyn Output| match source {
+            Some(source) => draft::run(store, source, database, command, &args[1..], out),
+            None => quipu_store::run(store, database, command, &args[1..], out),
+        };
+        match &mut self.reads {
+            Some(reads) if self.is_in_script => reads.observe(self.database, command, args, out, &mut run),
+            _ => run(out),
         }
     }
 

@@ -17,7 +17,7 @@
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
-//! - `previews.rs`: keeps the replies of reads out of the results.
+//! - `previews.rs`: keeps the replies of reads out of the results. `script_reads.rs`: reads for tracking clients.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks. `channels.rs`: Pub/Sub.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `wal`.
@@ -32,6 +32,7 @@ pub(crate) mod previews;
 pub(crate) mod readiness;
 pub(crate) mod requests;
 pub(crate) mod routing;
+pub(crate) mod script_reads;
 mod scripts;
 #[cfg(test)]
 mod tests;

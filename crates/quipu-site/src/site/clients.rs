@@ -14,6 +14,7 @@ use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
 use crate::home::routing::{self, CommandCall, Place};
+use crate::home::script_reads::{self, UndeclaredRead};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
 use crate::replica::{Cx, Refusal, members};
@@ -81,6 +82,12 @@ impl Site {
     #[inline]
     pub fn weakens_topic(&self, kind: TopicKind, name: &[u8]) -> bool {
         (self.store.is_range() || self.only_reads()) && channels::has_strong_mode(&self.store, kind, name)
+    }
+
+    /// Returns the reads on undeclared keys in the result of a task that has [asked](Task::ask_for_reads) for them.
+    /// Returns `None` if there were too many.
+    pub fn undeclared_reads(&mut self, task: &Task, result: &[u8]) -> Option<Vec<UndeclaredRead>> {
+        script_reads::undeclared_reads(task, result, &mut self.store)
     }
 
     /// Returns the error for a script that publishes on a strong channel with another home.

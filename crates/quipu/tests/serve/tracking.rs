@@ -141,6 +141,45 @@ fn hold_lock(site: &Site, other: &Site) {
     assert_eq!([holder.reply(), holder.reply()], [stale("lock"), stale("n")]);
 }
 
+/// Runs scripts that read keys without declaring them, and expects an invalidation for each change of those.
+fn read_undeclared(site: &Site, other: &Site) {
+    let script = |body: &str| format!("EVAL \"{body}\" 1 declared");
+    let get = |key: &str| script(&format!("return redis.call('GET', '{key}')"));
+    let (mut reader, mut writer) = (tracker(site, "OPTIN"), other.client());
+    let caching = ("CLIENT CACHING YES", "+OK");
+
+    writer.expect(&[("MSET alone 1 queued 2 uncached 3", "+OK")]);
+    reader.expect(&[caching, (&get("alone"), "\"1\""), (&get("uncached"), "\"3\"")]);
+    reader.expect(&[caching, ("MULTI", "+OK"), (&get("queued"), "+QUEUED"), ("EXEC", "*[\"2\"]")]);
+    assert_eq!(news(&mut reader), [""; 0]);
+    for key in ["uncached", "alone", "queued"] {
+        writer.expect(&[(&format!("DEL {key}"), ":1")]);
+    }
+    assert_eq!([reader.reply(), reader.reply()], [stale("alone"), stale("queued")]);
+
+    // This key changes before the asking site knows that it was read.
+    let change =
+        script("local old = redis.call('GET', 'early') redis.call('SET', 'early', 'new') return old");
+    reader.expect(&[caching, (&change, "_")]);
+    assert_eq!(reader.reply(), stale("early"));
+
+    let too_many = script("for n = 1, 20 do redis.call('GET', string.rep('k', 60000) .. n) end return 1");
+    reader.expect(&[caching, (&too_many, ":1")]);
+    assert_eq!(reader.reply(), ">[\"invalidate\" _]");
+}
+
+#[test]
+fn forwarded_scripts_track_the_keys_that_they_do_not_declare() {
+    let (paris, tokyo, _proxy) = strong_sites();
+    read_undeclared(&tokyo, &paris);
+
+    for (site, other) in [(0, 1), (1, 2)] {
+        let voters = Voters::start_with(["--failover --consistency strong", "", ""]);
+        let roles = voters.roles();
+        read_undeclared(&voters.sites[roles[site]], &voters.sites[roles[other]]);
+    }
+}
+
 #[test]
 fn forwarded_scripts_track_their_keys_and_noloop_skips_forwarded_writes() {
     let (paris, tokyo, _proxy) = strong_sites();

@@ -457,9 +457,11 @@ impl Session {
                 "EXECABORT some sites run an older Quipu, whose home cannot run SELECT for this site".into(),
             );
         }
+        let mut needs_reads = false;
         for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
             shard.track_reads(global, self.client.id, self.database, command, &borrowed(args));
-            shard.track_script(global, self.client.id, self.database, command, &borrowed(args));
+            needs_reads |=
+                shard.track_script(global, self.client.id, self.database, command, &borrowed(args));
         }
         let watched = self
             .transaction
@@ -467,6 +469,7 @@ impl Session {
             .map(|name| (ByteBuf::from(name), shard.site.watch_digest(name)))
             .collect();
         self.open_batch(server, range, Some(watched))?;
+        self.forwarded.ask_for_reads(needs_reads);
         let has_several_ranges = server.shards.has_several();
         let shard = server.shard_mut(range)?.0;
         let mut steps = Vec::new();
@@ -626,6 +629,9 @@ impl Session {
             }
         }
         let Ok((shard, global)) = server.shard_mut(self.forwarded.range()) else { return };
+        if batch.task.asks_for_reads() {
+            shard.track_result(global, self.client.id, &batch.task, result.unwrap_or_default());
+        }
         if self.forwarding.has_left && shard.put_back(global, &batch.task, result.unwrap_or_default()) {
             self.forwarding.is_muted = true;
             self.reply_mode = ReplyMode::Off;

@@ -58,6 +58,8 @@ pub(super) struct Slots {
     /// The size of the commands, of the deferred replies, and of the strings that are expected from the home.
     bytes: usize,
     weight: usize,
+    /// True if the client tracks the reads of a script.
+    needs_reads: bool,
 }
 
 /// The place of a reply.
@@ -135,6 +137,13 @@ impl Forwarded {
         }
     }
 
+    /// Lets the open batch ask for the reads of its scripts, if they are needed.
+    pub(super) const fn ask_for_reads(&mut self, are_needed: bool) {
+        if let Some((_, slots)) = &mut self.open {
+            slots.needs_reads |= are_needed;
+        }
+    }
+
     /// Reserves the place of the next reply.
     pub(super) fn reserve(&mut self, slot: Slot) {
         self.count(size_of::<Slot>());
@@ -157,7 +166,11 @@ impl Forwarded {
 
     /// Sends the open batch, if there is one.
     pub(super) fn send(&mut self, shard: &mut Shard, client: &Rc<Client>) {
-        let Some((task, slots)) = self.open.take() else { return };
+        let Some((mut task, slots)) = self.open.take() else { return };
+        if slots.needs_reads {
+            task.ask_for_reads();
+        }
+
         let task = Arc::new(task);
         let request = if shard.site.has_room_for(&task) {
             shard.site.ask(Arc::clone(&task), now()).map_err(|home| unreachable_home(&home))

@@ -171,8 +171,10 @@ impl Session {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
         if self.destination.is_some() {
-            shard.track_script(global, self.client.id, self.database, command, args);
-            return self.forward(server, call);
+            let needs_reads = shard.track_script(global, self.client.id, self.database, command, args);
+            self.forward(server, call)?;
+            self.forwarded.ask_for_reads(needs_reads);
+            return Ok(());
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
