@@ -42,7 +42,9 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
         *asked = cx.now.steady;
         for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
             let member = if members.contains(&site) { Some(site) } else { members.first().copied() };
-            member.into_iter().for_each(|member| cx.send(member, &Message::EditConflict(Bytes::new(&key))));
+            if let Some(member) = member {
+                cx.send(member, &Message::EditConflict(Bytes::new(&key)));
+            }
         }
     }
 }

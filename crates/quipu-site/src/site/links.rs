@@ -9,6 +9,7 @@ use crate::clock::READINGS;
 use crate::election::Presence;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime};
+use crate::replica::Cx;
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
@@ -231,11 +232,7 @@ impl Site {
             Message::Frame(frame) => cx.learn(frame[..].into())?,
             Message::Absent { time, members } => peers.update(name, |peer| peer.note_absent(time, &members)),
             Message::Problem(problem) => cx.show(name, problem.to_owned()),
-            Message::Stuck => peers.update(name, |peer| {
-                if peer.is_linked() && !peer.gets_snapshot() && !cx.replica.is_loading() {
-                    peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
-                }
-            }),
+            Message::Stuck => peers.update(name, |peer| refill(name, peer, cx)),
             Message::Subscribers(counts) => {
                 for (is_pattern, topic, number) in counts {
                     let kind = if is_pattern { TopicKind::Pattern } else { TopicKind::Channel };
@@ -307,5 +304,12 @@ impl Site {
     /// Returns whether both this site and a known peer have a release with clock readings.
     fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
         self.peer(name).map(|peer| peer.reads().min(self.replica.settings().format) >= READINGS)
+    }
+}
+
+/// Sends a snapshot to a site that cannot apply a `FLUSHALL`, unless one is on its way.
+fn refill(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
+    if peer.is_linked() && !peer.gets_snapshot() && !cx.replica.is_loading() {
+        peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
     }
 }
