@@ -73,6 +73,7 @@ impl Replica {
             next_request: SteadyTime::ZERO,
             settings,
         };
+        store.races.note_recovered();
         // The first tick knows more.
         store.recent.allow_flush(false);
         if replica.is_witness() {

@@ -326,7 +326,7 @@ mod tests {
             pass(&mut paris, &mut tokyo);
             let copy = restored(&paris, "copy", 1);
 
-            for mut store in [paris, tokyo, copy] {
+            for mut store in [paris, tokyo].into_iter().chain([copy]) {
                 store.set_time(1_000_000);
                 assert_eq!(evict_all(&mut store, *policy), 2, "{name}");
                 assert_eq!(say(&mut store, "QUIPU.FROM topic"), bulk("7"), "{name}");

@@ -7,12 +7,14 @@
 //!
 //! - `claims.rs`: the claims of this site's replies. `detect.rs`: their comparison with a received frame.
 //! - `expiry.rs`: TTLs that arrive after this site has written to their key.
+//! - `survivors.rs`: writes that a removal leaves. Only these can be from before the start.
 //! - `tally.rs`: the races that were found. `prefix.rs`: the key prefix under which a race is counted.
 
 mod claims;
 mod detect;
 mod expiry;
 mod prefix;
+mod survivors;
 mod tally;
 
 use std::hash::Hash;
@@ -29,6 +31,7 @@ use crate::types::Change;
 use claims::{Claim, Claims, Direction, KeyHash};
 use detect::Budget;
 pub(super) use detect::find_races;
+pub(super) use survivors::report_survivors;
 use tally::Sighting;
 pub use tally::{Race, RaceKind, RaceTally};
 
@@ -46,11 +49,24 @@ pub struct Races {
     budget: Budget,
     /// The client whose command runs.
     client: u64,
+    /// False while the store is loaded. The frames of the WAL were checked when they arrived.
+    is_recovered: bool,
 }
 
 impl Races {
     pub(super) fn new(seed: u64) -> Self {
-        Self { found: RaceTally::default(), claims: Claims::new(seed), budget: Budget::default(), client: 0 }
+        Self {
+            found: RaceTally::default(),
+            claims: Claims::new(seed),
+            budget: Budget::default(),
+            client: 0,
+            is_recovered: false,
+        }
+    }
+
+    /// Notes that the WAL has been replayed, so that further frames are new to this site.
+    pub const fn note_recovered(&mut self) {
+        self.is_recovered = true;
     }
 
     /// Names the client of the next commands. A client that counts a key's members after its own write may
@@ -63,6 +79,7 @@ impl Races {
     /// Takes over the races of a store that this one replaces. Its claims have another incarnation's numbers.
     pub(super) fn take_place_of(&mut self, old: &mut Self) {
         self.found = std::mem::take(&mut old.found);
+        self.is_recovered = old.is_recovered;
     }
 }
 

@@ -11,7 +11,7 @@ use super::Store;
 use super::events::{EventOrigin, FILTER_FIELD};
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
-use super::races::{find_races, report_forgotten_times};
+use super::races::{find_races, report_forgotten_times, report_survivors};
 use super::writes::TIMES;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
@@ -307,6 +307,7 @@ impl Store {
         let (frame, time) = (Frame::of(header, frame.into()), header.time);
         let seen = self.history.seen_by(incarnation).to_vec();
         find_races(self, &parsed, &seen);
+        report_survivors(self, &parsed, incarnation, &seen);
         self.apply(parsed, incarnation, &seen, false);
         self.history.set_known(incarnation, frame.last);
         self.homes.note_time(frame.incarnation, time);

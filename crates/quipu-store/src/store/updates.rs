@@ -2,7 +2,8 @@
 //!
 //! A removal takes only what its author had seen, so it would leave a concurrent update. On one Redis, either
 //! order leaves no value. A site therefore remembers its updates until all members have them. If a concurrent
-//! removal arrives, the site removes the update by a change of its own. Nothing of this is stored.
+//! removal arrives, the site removes the update by a change of its own. Nothing of this is stored, so after a
+//! restart the site reports a race instead.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use super::{Store, fields};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::format::REMOVED_UPDATES;
 use crate::frame::Parsed;
-use crate::keyspace::{Content, NEVER};
-use crate::types::string::expiry::{FieldChange, TimedField};
+use crate::keyspace::Content;
+use crate::types::string::expiry::TimedField;
 use crate::types::{Change, Fields, Target};
 
 /// Maximum memory for the remembered updates, in bytes. A removal leaves further ones, and reports a race.
@@ -63,14 +64,7 @@ impl Updates {
 
     /// Takes the updates that a change would have removed if its author had seen them.
     fn take_missed_by(&mut self, change: &Change<'_>, author: &Author<'_>) -> Vec<(Subject, Update)> {
-        let is_removal = match change {
-            Change::Clear { .. }
-            | Change::Flush
-            | Change::Field { change: FieldChange::Delete { .. }, .. } => true,
-            Change::Free { from, until, marks, .. } => (*from, *until) == (0, NEVER) && marks.is_empty(),
-            _ => false,
-        };
-        if !is_removal {
+        if !change.is_removal() {
             return Vec::new();
         }
 

@@ -9,7 +9,7 @@ use super::chain::Chain;
 use super::counter::ids::IdChange;
 use super::expiries::NewExpiry;
 use super::{AnyChange, Few, Kind};
-use crate::causal::{Dot, History, Incarnation};
+use crate::causal::{Dot, History, Incarnation, NEVER};
 use crate::database::RESERVED;
 use crate::format::OLDEST;
 use crate::mode::Mode;
@@ -347,6 +347,15 @@ impl Change<'_> {
 
     pub(crate) const fn is_flush(&self) -> bool {
         matches!(self, Self::Flush)
+    }
+
+    /// Returns true if the change deletes a key, a field or all keys, and writes nothing in their place.
+    pub(crate) const fn is_removal(&self) -> bool {
+        match self {
+            Self::Clear { .. } | Self::Flush | Self::Field { change: FieldChange::Delete { .. }, .. } => true,
+            Self::Free { from: 0, until: NEVER, marks, .. } => marks.is_empty(),
+            _ => false,
+        }
     }
 
     pub(crate) const fn is_of_expiries(&self) -> bool {

@@ -125,6 +125,40 @@ fn an_update_that_a_removal_cannot_take_is_a_race() {
 }
 
 #[test]
+fn an_update_from_before_a_restart_is_a_race() {
+    for (before, update, removal, is_race) in [
+        ("SET k 1", "SET k 2 XX", "DEL k", true),
+        ("SET k 1 EX 600", "SET k 2 XX EX 600", "FLUSHALL", true),
+        ("HSET k a 1", "HSETEX k FXX FIELDS 1 a 2", "HDEL k a", true),
+        ("HSET k a 1", "HSETEX k FXX EX 600 FIELDS 1 a 2", "DEL k", true),
+        ("HSET k a 1 b 1", "HSETEX k FXX FIELDS 1 a 2", "HDEL k b", false),
+        ("SET k 1; SET other 1", "SET other 2 XX", "DEL k", false),
+        ("SET k 1", "INCR k", "DEL k", false),
+    ] {
+        let [mut paris, mut tokyo] = pair();
+        say_all(&mut paris, before);
+        let mut wal = frames_of(&mut paris);
+        apply(&mut tokyo, &wal);
+        say(&mut tokyo, update);
+        wal.extend(frames_of(&mut tokyo));
+        say(&mut paris, removal);
+        let late = frames_of(&mut paris);
+
+        let mut restarted = store("tokyo", 2);
+        apply(&mut restarted, &wal);
+        restarted.races.note_recovered();
+        apply(&mut restarted, &late);
+        assert_eq!(found(&restarted).len(), usize::from(is_race), "{update} and {removal}");
+        assert!(found(&restarted).iter().all(|race| *race == (Revive, "k", 1)));
+
+        // The next start replays the removal.
+        let mut restarted = store("tokyo", 3);
+        apply(&mut restarted, &[wal, late].concat());
+        assert_eq!(found(&restarted), []);
+    }
+}
+
+#[test]
 fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
     const START: u64 = 1_000_000;
 

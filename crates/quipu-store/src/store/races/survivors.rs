@@ -1,0 +1,71 @@
+//! Writes of this site that survive a received removal, although they may have relied on the removed value.
+//!
+//! The record of [updates](crate::store::updates) ends with its incarnation. Any string or field that an earlier
+//! one has written may therefore be an update.
+
+use super::{RaceKind, report};
+use crate::causal::{Author, Dot, Incarnation};
+use crate::database::RESERVED;
+use crate::frame::{Parsed, keys_of};
+use crate::keyspace::Content;
+use crate::store::Store;
+use crate::types::{Change, Fields, Scalar};
+
+/// Counts the writes that the removals in a frame leave. Call it before the frame is applied. `seen` is what the
+/// frame's author had seen, by incarnation.
+pub(in crate::store) fn report_survivors(
+    store: &mut Store,
+    frame: &Parsed<'_>,
+    by: Incarnation,
+    seen: &[u64],
+) {
+    let mut removals = frame.changes.iter().filter(|change| change.is_removal()).peekable();
+    if !store.races.is_recovered || removals.peek().is_none() {
+        return;
+    }
+
+    let author = Author { dot: Dot::new(by, frame.header.first), seen };
+    let mut latest = (0..).zip(store.history.all_known()).filter(|(_, known)| **known > 0);
+    if !latest.any(|(incarnation, known)| may_survive(store, &author, Dot::new(incarnation, *known))) {
+        return;
+    }
+
+    for removal in removals {
+        if let Some(key) = key_with_survivor(store, &author, removal) {
+            report(store, RaceKind::Revive, &key, removal.named_field(), frame.header.incarnation.node);
+        }
+    }
+}
+
+/// Returns true if a change is an unseen one of an earlier incarnation of this site.
+fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
+    let incarnation = dot.incarnation();
+    !author.has_seen(dot) && incarnation != store.me && store.history.are_of_one_site(incarnation, store.me)
+}
+
+/// Returns a key in which a removal leaves such a write. A flush counts once, with its first key.
+fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -> Option<Vec<u8>> {
+    if !removal.is_flush() {
+        return has_survivor(store, author, removal.key(), removal.named_field())
+            .then(|| removal.key().to_vec());
+    }
+
+    let unseen = store.recent.frames().filter(|frame| {
+        let incarnation = store.history.find(frame.incarnation);
+        incarnation.is_some_and(|incarnation| may_survive(store, author, Dot::new(incarnation, frame.last)))
+    });
+    unseen.flat_map(|frame| keys_of(&frame.bytes).0).find(|key| has_survivor(store, author, key, None))
+}
+
+fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[u8]>) -> bool {
+    let Some(content) = store.keys.get(key, store.now).filter(|_| key != RESERVED) else { return false };
+    let survives = |dot| may_survive(store, author, dot);
+    let is_written = |scalar: &Scalar| scalar.write_by(survives).is_some();
+    let fields = content.part::<Fields>();
+
+    if let Some(field) = field {
+        return fields.and_then(|fields| fields.scalar(field)).is_some_and(|scalar| is_written(&scalar));
+    }
+    Content::object(content).is_some_and(|object| is_written(&object.scalar))
+        || fields.is_some_and(|fields| fields.iter().any(|(_, scalar)| is_written(&scalar)))
+}
