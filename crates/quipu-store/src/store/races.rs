@@ -51,6 +51,8 @@ pub struct Races {
     client: u64,
     /// False while the store is loaded. The frames of the WAL were checked when they arrived.
     is_recovered: bool,
+    /// The number of this site's latest change that has given away units without a generation, or 0.
+    old_gift: u64,
 }
 
 impl Races {
@@ -61,6 +63,7 @@ impl Races {
             budget: Budget::default(),
             client: 0,
             is_recovered: false,
+            old_gift: 0,
         }
     }
 
@@ -129,6 +132,11 @@ pub(super) fn note_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>) 
     if let Some(field) = field {
         note(store, key, store.races.claims.of_update(field));
     }
+}
+
+/// Notes that the latest change has given another site units of a stock without a generation.
+pub(crate) fn note_old_gift(store: &mut Store) {
+    store.races.old_gift = store.last_number();
 }
 
 /// Counts a race that was not found through a claim.

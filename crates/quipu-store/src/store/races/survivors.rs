@@ -2,6 +2,8 @@
 //!
 //! The record of [updates](crate::store::updates) ends with its incarnation. Any string or field that an earlier
 //! one has written may therefore be an update.
+//!
+//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent gift.
 
 use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};
@@ -9,6 +11,7 @@ use crate::database::RESERVED;
 use crate::frame::{Parsed, keys_of};
 use crate::keyspace::Content;
 use crate::store::Store;
+use crate::types::stock::has_old_gift;
 use crate::types::{Change, Fields, Scalar};
 
 /// Counts the writes that the removals in a frame leave. Call it before the frame is applied. `seen` is what the
@@ -37,10 +40,11 @@ pub(in crate::store) fn report_survivors(
     }
 }
 
-/// Returns true if a change is an unseen one of an earlier incarnation of this site.
+/// Returns true if a change is an unseen one of this site. Those of the running incarnation count only if a gift
+/// without a generation is among them.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
-    let incarnation = dot.incarnation();
-    !author.has_seen(dot) && incarnation != store.me && store.history.are_of_one_site(incarnation, store.me)
+    let is_suspect = dot.incarnation() != store.me || store.races.old_gift > author.seen_of(store.me);
+    is_suspect && !author.has_seen(dot) && store.history.are_of_one_site(dot.incarnation(), store.me)
 }
 
 /// Returns a key in which a removal leaves such a write. A flush counts once, with its first key.
@@ -60,7 +64,8 @@ fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -
 fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[u8]>) -> bool {
     let Some(content) = store.keys.get(key, store.now).filter(|_| key != RESERVED) else { return false };
     let survives = |dot| may_survive(store, author, dot);
-    let is_written = |scalar: &Scalar| scalar.write_by(survives).is_some();
+    let is_written =
+        |scalar: &Scalar| scalar.write_by(|dot| dot.incarnation() != store.me && survives(dot)).is_some();
     let fields = content.part::<Fields>();
 
     if let Some(field) = field {
@@ -68,4 +73,5 @@ fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[
     }
     Content::object(content).is_some_and(|object| is_written(&object.scalar))
         || fields.is_some_and(|fields| fields.iter().any(|(_, scalar)| is_written(&scalar)))
+        || fields.is_some_and(|fields| has_old_gift(fields, store.id().node.as_str(), survives))
 }

@@ -24,6 +24,7 @@ pub(crate) mod writes;
 use std::collections::BTreeMap;
 
 use super::hash::Fields;
+use crate::causal::Dot;
 
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
@@ -171,4 +172,13 @@ fn beginning_of(marker: &str) -> Option<u64> {
 pub(crate) fn is_stock(fields: &Fields) -> bool {
     let mut names = fields.counters().map(|(field, _)| std::str::from_utf8(field));
     names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))
+}
+
+/// Returns true if a change of `site` that passes a test has added to another site's share without a generation.
+pub(crate) fn has_old_gift(fields: &Fields, site: &str, test: impl Fn(Dot) -> bool) -> bool {
+    fields.counters().any(|(field, counter)| {
+        let share = std::str::from_utf8(field).ok().and_then(|field| share_of(field, 0));
+        share.is_some_and(|share| share.generation.is_empty() && share.site != site)
+            && counter.parts().any(|(dot, _)| test(dot))
+    })
 }

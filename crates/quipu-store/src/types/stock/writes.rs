@@ -10,7 +10,7 @@ use crate::format::{GENERATIONS, REFUNDS};
 use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
-use crate::store::Store;
+use crate::store::{Store, races};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::hash::commands::{increment_field, pairs};
 use crate::types::{Change, Fields, Target};
@@ -107,6 +107,9 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
     let Some(taken) = take_stock(store, name, count) else { return false };
     for (generation, count) in taken {
         increment_field(store, name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
+        if generation.is_empty() {
+            races::note_old_gift(store);
+        }
     }
     true
 }

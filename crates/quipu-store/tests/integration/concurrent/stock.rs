@@ -1,7 +1,7 @@
 //! Stocks that two sites change at the same time.
 
 use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store, lines};
-use quipu_store::{Database, execute};
+use quipu_store::{Database, RaceKind, execute};
 
 /// Returns two linked sites, of which the first has ten units.
 fn shops() -> Sites {
@@ -162,6 +162,33 @@ fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
     assert_eq!(shown(&mut sites), [(0, 0); 2]);
     sites.call(1, "QUIPU.STOCK ADD k 3");
     assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+}
+
+#[test]
+fn the_giver_reports_a_removal_beside_a_gift_without_a_generation() {
+    for (format, action, removal, count) in [
+        (5, "GIVE k 5 b", "DEL k", 1),
+        (5, "GIVE k 5 b", "FLUSHALL", 1),
+        (5, "TAKE k 5", "DEL k", 0),
+        (FORMAT, "GIVE k 5 b", "DEL k", 0),
+    ] {
+        let mut sites = shops_of(format);
+        for store in &mut sites.stores {
+            store.write_format(FORMAT);
+            store.races.note_recovered();
+        }
+
+        sites.call(0, &format!("QUIPU.STOCK {action}"));
+        sites.call(0, "QUIPU.STOCK ADD k 7");
+        sites.call(1, removal);
+        sites.heal();
+
+        assert_eq!(
+            sites.stores[0].races.found.total(RaceKind::Revive),
+            count,
+            "{format}: {action}, {removal}"
+        );
+    }
 }
 
 #[test]
