@@ -105,3 +105,6 @@ pub(crate) const SETTLEMENTS: u8 = 7;
 
 /// The first format in which a home lists the reads of scripts on keys that they do not declare.
 pub const SCRIPT_READS: u8 = 7;
+
+/// The first format in which the transaction of an outbox's batch stores the errors of its commands.
+pub(crate) const BATCH_ERRORS: u8 = 7;

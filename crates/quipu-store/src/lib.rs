@@ -118,6 +118,7 @@ pub use protocol::{Output, Recording, Replies, Reply, elements_of, fits, play, s
 pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
+pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
 pub use store::chain::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::elections::AwaitedElection;
 pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched};

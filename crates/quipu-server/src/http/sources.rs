@@ -3,11 +3,12 @@
 //! A *source* numbers its commands, and its *position* is the number of the last one that has run. A batch is
 //! a transaction that begins with `QUIPU.FROM`, so the position changes together with the keys.
 //!
-//! The same transaction stores the [refusals](super::refusals) that are known by then. Those that only its
-//! execution shows, such as `WRONGTYPE`, follow in a second one, before the response.
+//! The same transaction stores the [refusals](super::refusals) that are known by then. Since format 7, it also stores
+//! the [errors](BatchErrors) that only its execution shows. A second transaction adds these to the refusals, which
+//! is all that an older format has.
 
 use axum::http::{Method, StatusCode};
-use quipu_store::OUTBOX_PREFIX;
+use quipu_store::{BatchErrors, OUTBOX_LIFETIME, OUTBOX_PREFIX};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -20,9 +21,6 @@ use super::problem::Problem;
 use super::refusals::Refusals;
 use super::token::Grant;
 use crate::net::resp::encode;
-
-/// The time from a source's last batch until it is forgotten, in seconds: 30 days.
-const LIFETIME: &[u8] = b"2592000";
 
 const MAX_COMMANDS: usize = 100;
 
@@ -180,13 +178,20 @@ impl SourceBatch {
         source: &[u8],
         fates: &mut [Option<Fate>],
     ) -> Result<u64, Problem> {
-        // The reply of the home arrives after everything that it knew, so the second read is not stale.
-        let reads = [encode(&[b"QUIPU.FROM", source]), encode(&[&b"GET"[..], &Refusals::key_of(source)])];
-        let [position, refusals] = caller.call_all(reads).await?;
-        let (position, mut refusals) = (position_in(position), Refusals::decode(refusals));
+        // The reply of the home arrives after everything that it knew, so the other reads are not stale.
+        let get = |key: Vec<u8>| encode(&[&b"GET"[..], &key]);
+        let reads = [
+            encode(&[b"QUIPU.FROM", source]),
+            get(Refusals::key_of(source)),
+            get(BatchErrors::key_of(source)),
+        ];
+        let [position, refusals, errors] = caller.call_all(reads).await?;
+        let (position, mut refusals, errors) =
+            (position_in(position), Refusals::decode(refusals), errors.text());
 
         for (number, fate) in (self.first..=position).zip(fates) {
-            *fate = Some(refusals.take(number).map_or(Fate::Repeated(true), Fate::Error));
+            let failure = || Some(BatchErrors::find(&errors.as_ref()?.0, number)?.to_owned());
+            *fate = Some(refusals.take(number).or_else(failure).map_or(Fate::Repeated(true), Fate::Error));
         }
         Ok(position)
     }
@@ -210,13 +215,17 @@ impl SourceBatch {
         let [position, last] = [position, last].map(|number| number.to_string());
         let mut input = encode(&["MULTI"]);
         input.extend(encode(&[b"QUIPU.FROM", source, last.as_bytes(), b"AFTER", position.as_bytes()]));
-        input.extend(encode(&[b"EXPIRE", source, LIFETIME]));
+        let renew = encode(&[b"EXPIRE", source, OUTBOX_LIFETIME]);
+        input.extend(&renew);
+        let (has_store, head) = (store.is_some(), 3 + usize::from(store.is_some()));
+        input.extend(store.unwrap_or_default());
+
+        // The place of a command in the transaction tells its number, so a refused one leaves a placeholder.
         let mut open = Vec::new();
-        for (command, fate) in self.commands.iter().zip(fates).filter(|(_, fate)| fate.is_none()) {
-            input.extend(encode(command));
+        for (command, fate) in self.commands.iter().zip(fates).skip_while(|(_, fate)| fate.is_some()) {
+            input.extend(if fate.is_none() { encode(command) } else { renew.clone() });
             open.push(fate);
         }
-        input.extend(store.unwrap_or_default());
         input.extend(encode(&["EXEC"]));
 
         let mut replies = read_replies(&caller.run(input).await);
@@ -225,10 +234,10 @@ impl SourceBatch {
         for (at, reply) in replies.into_iter().enumerate() {
             let Reply::Error(error) = reply else { continue };
             let is_final = error.starts_with("ERR") || error.starts_with("NOPERM");
-            if is_final && at == 3 + open.len() {
+            if is_final && has_store && at == head - 1 {
                 return Ok(BatchAttempt::MayNotStore);
             }
-            let fate = at.checked_sub(3).and_then(|at| open.get_mut(at)).filter(|_| is_final);
+            let fate = at.checked_sub(head).and_then(|at| open.get_mut(at)).filter(|_| is_final);
             let fate = fate.ok_or_else(|| Problem::of_reply(&error))?;
             **fate = Some(Fate::Error(error));
             is_refused = true;
@@ -238,7 +247,9 @@ impl SourceBatch {
             Some(Reply::Error(error)) if !is_refused => return Err(Problem::of_reply(&error)),
             _ => return Ok(BatchAttempt::NotRun),
         };
-        for (fate, result) in open.into_iter().zip(results.into_iter().skip(2)) {
+        for (fate, result) in
+            open.into_iter().zip(results.into_iter().skip(head - 1)).filter(|(fate, _)| fate.is_none())
+        {
             *fate = Some(if let Reply::Error(error) = result {
                 Fate::Error(error)
             } else {
@@ -251,7 +262,7 @@ impl SourceBatch {
 
 /// Returns the command that stores the refusals of a source.
 fn store_command(source: &[u8], refusals: &Refusals) -> Vec<u8> {
-    encode(&[&b"SET"[..], &Refusals::key_of(source), &refusals.encode(), b"EX", LIFETIME])
+    encode(&[&b"SET"[..], &Refusals::key_of(source), &refusals.encode(), b"EX", OUTBOX_LIFETIME])
 }
 
 /// Stores the refusals of a batch that has run, unless its transaction has stored them all.

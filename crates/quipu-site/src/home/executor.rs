@@ -7,8 +7,9 @@ use std::time::Duration;
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
-    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, announce_watched, draft,
-    execute, parse_integer, play, return_elements, run_function_command, split_replies,
+    BatchErrors, Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store,
+    announce_watched, draft, execute, parse_integer, play, return_elements, run_function_command,
+    split_replies,
 };
 
 use super::channels;
@@ -112,7 +113,8 @@ impl Executor {
             readiness,
             scope,
         };
-        for args in &task.commands {
+        let mut batch = None;
+        for (index, args) in task.commands.iter().enumerate() {
             if let Some(reads) = client.reads.as_ref().filter(|_| is_list_reads(args)) {
                 reads.write(&mut reply);
                 continue;
@@ -122,11 +124,20 @@ impl Executor {
             let begin = reply.0.len();
             client.execute_within_limit(&args, &mut reply);
             let own = &reply.0[begin..];
-            if task.watched.is_some() && begins_batch(&args) && !matches!(decode(own)[..], [Reply::Status(_)])
+            if task.watched.is_some() && begins_batch(&args) {
+                if !matches!(decode(own)[..], [Reply::Status(_)]) {
+                    // The transaction ends with this error, or with null as after `WATCH`.
+                    return if is_null(own) { record(Recording::null_array) } else { own.to_vec() };
+                }
+                batch = BatchErrors::begin(client.scope.store, &args);
+            } else if let Some(batch) = &mut batch
+                && let [Reply::Error(error)] = &decode(own)[..]
             {
-                // The transaction ends with this error, or with null as after `WATCH`.
-                return if is_null(own) { record(Recording::null_array) } else { own.to_vec() };
+                batch.note(&args, task.commands.len() - 1 - index, error);
             }
+        }
+        if let Some(args) = batch.as_ref().and_then(BatchErrors::command) {
+            client.execute(CommandSpec::find(&args), &args, &mut Recording::default());
         }
         if client.has_written {
             task.watched.iter().flatten().for_each(|(name, _)| announce_watched(client.scope.store, name));

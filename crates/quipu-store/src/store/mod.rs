@@ -18,12 +18,14 @@
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must take.
+//! - `batch_errors.rs`: the errors that the transaction of an outbox stores.
 //! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
 //!
 //! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`,
 //! `protocol`, `types`.
 
 mod answers;
+pub(crate) mod batch_errors;
 pub(crate) mod chain;
 pub(crate) mod draft;
 mod edits;

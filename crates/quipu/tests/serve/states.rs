@@ -228,6 +228,27 @@ fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
 }
 
 #[test]
+fn an_error_of_the_execution_is_stored_with_its_batch() {
+    let sites = two_sites();
+    let (like, wrong) = (json!(["INCR", "likes"]), json!(["SADD", "likes", "a"]));
+    let batch = json!([like, wrong, ["INCR", "other"], like, wrong]);
+
+    // One of the sites is the home, and the other one forwards its batch.
+    for (site, first) in sites.iter().zip([1, 6]) {
+        let ada = Page::new(site, "ada");
+        let results = ada.send(first, &batch)["results"].take();
+        assert!(results[1]["error"].as_str().unwrap().starts_with("WRONGTYPE"), "{results}");
+
+        // As if the transaction after the batch had never run.
+        site.client().expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
+
+        let (error, repeated) = (&results[1], json!({ "repeated": true }));
+        let again = ada.send(first, &batch)["results"].take();
+        assert_eq!([0, 1, 3, 4].map(|at| &again[at]), [&repeated, error, &repeated, error]);
+    }
+}
+
+#[test]
 fn an_outbox_is_never_evicted() {
     let site = Site::start("paris", &format!("{OPTIONS} --maxmemory-policy volatile-lru"));
     let (ada, batch) = (Page::new(&site, "ada"), json!([["INCR", "likes"], ["INCR", "other"]]));

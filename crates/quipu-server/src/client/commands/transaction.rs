@@ -1,6 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_store::{Output, SharedBytes};
+use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -114,7 +114,8 @@ fn run_queue(
         .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
     let start = session.out().bytes.len();
     session.out().array(queue.len());
-    for (command, mut args) in queue {
+    let mut batch = None;
+    for (following, (command, mut args)) in (0..queue.len()).rev().zip(queue) {
         let large = share_large(&mut args);
         let mut args = borrowed(&args);
         for (index, arg) in &large {
@@ -146,6 +147,27 @@ fn run_queue(
             }
             break;
         }
+        if begins_batch {
+            batch = BatchErrors::begin(&shard.site.store, &args);
+        } else if let Some(batch) = &mut batch
+            && let Some(error) = session.out().error_at(begin)
+        {
+            batch.note(&args, following, &String::from_utf8_lossy(&error[1..]));
+        }
     }
+    batch.map_or(Ok(()), |batch| store_errors(server, session, range, &batch))
+}
+
+/// Ends the transaction of an outbox with the command that stores its errors. The client gets no reply to it.
+fn store_errors(server: &mut Server, session: &mut Session, range: u16, batch: &BatchErrors) -> Result<()> {
+    let Some(args) = batch.command() else { return Ok(()) };
+    let Some(command) = CommandSpec::find(&args) else { return Ok(()) };
+    if server.deny(session.client(), command, &args, Occasion::Exec).is_some() {
+        return Ok(());
+    }
+
+    let end = session.out().bytes.len();
+    session.route(server, Routed { range, command, args: &args })?;
+    session.out().bytes.truncate(end);
     Ok(())
 }

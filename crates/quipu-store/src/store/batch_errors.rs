@@ -1,0 +1,67 @@
+//! The errors that the execution of an outbox's batch shows, such as `WRONGTYPE`.
+//!
+//! Whoever runs the transaction stores them at its end, so they are as durable as the source's position. The last
+//! command of the transaction has the number of the new position, and each earlier one a number less.
+
+use std::fmt::Write;
+
+use super::Store;
+use crate::format::BATCH_ERRORS;
+use crate::types::counter::source::OUTBOX_PREFIX;
+
+/// The time from a source's last batch until it is forgotten, in seconds: 30 days.
+pub const OUTBOX_LIFETIME: &[u8] = b"2592000";
+
+/// Maximum length of a stored error, in characters. Errors can quote arguments.
+const MAX_ERROR: usize = 256;
+
+/// The errors of a running batch.
+pub struct BatchErrors {
+    key: Vec<u8>,
+    /// The number of the batch's last command.
+    last: u64,
+    /// A line for each error, which begins with the number of its command.
+    lines: String,
+}
+
+impl BatchErrors {
+    /// Returns the key that holds the errors of a source's latest batch that had any.
+    pub fn key_of(source: &[u8]) -> Vec<u8> {
+        [source, b":failed"].concat()
+    }
+
+    /// Begins with the call of `QUIPU.FROM` in a transaction. Returns `None` unless its source is an outbox.
+    pub fn begin(store: &Store, call: &[&[u8]]) -> Option<Self> {
+        let [_, source, last, ..] = call else { return None };
+        if !source.starts_with(OUTBOX_PREFIX.as_bytes()) || store.format() < BATCH_ERRORS || store.is_range()
+        {
+            return None;
+        }
+
+        let last = str::from_utf8(last).ok()?.parse().ok()?;
+        Some(Self { key: Self::key_of(source), last, lines: String::new() })
+    }
+
+    /// Notes the error of a call. `following` is the number of later commands in the transaction.
+    pub fn note(&mut self, call: &[&[u8]], following: usize, error: &str) {
+        // The commands that maintain the source have no numbers.
+        let is_numbered = call.get(1).is_some_and(|key| !key.starts_with(OUTBOX_PREFIX.as_bytes()));
+        if let Some(number) = self.last.checked_sub(following as u64).filter(|_| is_numbered) {
+            let error: String =
+                error.chars().take_while(|it| !matches!(it, '\r' | '\n')).take(MAX_ERROR).collect();
+            // Writing to a string cannot fail.
+            let _ = writeln!(self.lines, "{number} {error}");
+        }
+    }
+
+    /// Returns the call that stores the errors, if there are any.
+    pub fn command(&self) -> Option<[&[u8]; 5]> {
+        (!self.lines.is_empty()).then_some([b"SET", &self.key, self.lines.as_bytes(), b"EX", OUTBOX_LIFETIME])
+    }
+
+    /// Returns the error of the command with a number, from the value of that key.
+    pub fn find(value: &[u8], number: u64) -> Option<&str> {
+        let prefix = format!("{number} ");
+        str::from_utf8(value).ok()?.lines().find_map(|line| line.strip_prefix(&prefix))
+    }
+}
