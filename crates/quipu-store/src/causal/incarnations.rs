@@ -373,6 +373,11 @@ impl History {
         self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
     }
 
+    /// Returns true if this site had no other at the latest [`Self::settle`], and has heard of none since.
+    pub(crate) const fn is_alone(&self) -> bool {
+        self.settled.is_alone && self.settled.row.len() == self.ids.len()
+    }
+
     /// Returns true if a site that is no member was forgotten less than a month ago.
     pub(crate) fn others_may_return(&self, me: Incarnation, members: &[NodeName], now: u64) -> bool {
         let incarnations = (0..).zip(&self.ids).filter(|(_, id)| id.node != self.id(me).node);

@@ -214,7 +214,7 @@ fn note_members(store: &mut Store, key: &[u8], direction: Direction, members: im
 /// Returns the hash of a key and the number of the latest change, or `None` if there is no other site.
 #[inline]
 fn begin(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
-    let has_others = !store.history.settled().is_all();
+    let has_others = !store.history.is_alone();
     has_others.then(|| (store.races.claims.hash(key), store.last_number()))
 }
 

@@ -110,7 +110,7 @@ impl Store {
 
     /// Returns true if writes repeat their expiries. A site without others meets no concurrent removal.
     pub(super) fn retains_expiries(&self) -> bool {
-        self.format >= RETAINED_EXPIRIES && !self.history.settled().is_all()
+        self.format >= RETAINED_EXPIRIES && !self.history.is_alone()
     }
 
     /// Returns the changes of the open frame, with those still to come.

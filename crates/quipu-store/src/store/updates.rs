@@ -87,7 +87,7 @@ impl Updates {
 /// Runs `write`, which replaces an existing string or field, and remembers it as an update.
 pub(crate) fn update<T>(store: &mut Store, at: Target<'_>, write: impl FnOnce(&mut Store) -> T) -> T {
     // A draft decides in one order, and so has the Redis that a replay follows.
-    let is_ordered = store.history.settled().is_all() || store.draft.is_on() || store.replay.is_running();
+    let is_ordered = store.history.is_alone() || store.draft.is_on() || store.replay.is_running();
     if is_ordered {
         return write(store);
     }

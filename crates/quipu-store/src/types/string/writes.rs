@@ -90,7 +90,7 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
 
 /// Returns true if changes of a part of a string are edits. A site without others saves their memory.
 pub fn merges_edits(store: &Store) -> bool {
-    store.format() >= EDITS && !store.history.settled().is_all()
+    store.format() >= EDITS && !store.history.is_alone()
 }
 
 /// Applies the logged edits of a string, so that the reads of a command need no copy of it.
