@@ -10,7 +10,7 @@ const MAX_PAUSE: u64 = 2000;
 
 /// The progress of one session. Times are those of the steady clock.
 #[derive(Clone, Copy)]
-pub(super) struct ReadProgress {
+pub(super) struct Backlog {
     /// The site has read all that the log had at this time.
     complete_at: u64,
     /// The end of the log at a later time, and that time. It stays until it is reached.
@@ -19,7 +19,7 @@ pub(super) struct ReadProgress {
     read: Option<(u64, u64)>,
 }
 
-impl ReadProgress {
+impl Backlog {
     pub(super) const fn new(now: u64) -> Self {
         Self { complete_at: now, awaited: None, read: None }
     }
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_site_is_behind_while_it_reads_what_is_old() {
-        let mut progress = ReadProgress::new(0);
+        let mut progress = Backlog::new(0);
         progress.note_read(10, 1000);
         progress.note_end(100, 2000);
         progress.note_read(50, 7000);
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_site_that_is_cut_off_is_not_behind() {
-        let mut progress = ReadProgress::new(0);
+        let mut progress = Backlog::new(0);
         progress.note_read(10, 1000);
         progress.note_end(100, 2000);
         assert!(!progress.is_behind(60_000));

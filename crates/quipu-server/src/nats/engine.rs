@@ -14,7 +14,7 @@ use quipu_site::{EngineReply, EngineRequest, StoredMessage};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 
-use super::backlog::ReadProgress;
+use super::backlog::Backlog;
 use super::bucket::Bucket;
 use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
@@ -78,7 +78,7 @@ const NO_THREAD: &str = "cannot run the client of NATS";
 pub(crate) struct Engine {
     client: Client,
     runtime: &'static Handle,
-    progress: Cell<ReadProgress>,
+    progress: Cell<Backlog>,
     name: String,
     directory: Option<String>,
     /// The prefix of JetStream's subjects, which depends on the domain.
@@ -281,7 +281,7 @@ impl Engine {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             runtime,
-            progress: Cell::new(ReadProgress::new(steady())),
+            progress: Cell::new(Backlog::new(steady())),
             name,
             directory,
             api,
@@ -408,7 +408,7 @@ impl Engine {
         Ok(messages)
     }
 
-    fn note_progress(&self, change: impl FnOnce(&mut ReadProgress)) {
+    fn note_progress(&self, change: impl FnOnce(&mut Backlog)) {
         let mut progress = self.progress.get();
         change(&mut progress);
         self.progress.set(progress);

@@ -15,9 +15,9 @@ use quipu_store::{
 use super::channels;
 use super::readiness::Readiness;
 use super::routing::CommandCall;
-use super::script_reads::{ReadList, is_list_reads};
+use super::script_reads::ReadList;
 use super::watch::is_digest;
-use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch};
+use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch, is_list_reads};
 use crate::replica::Replica;
 use crate::replication::Peers;
 

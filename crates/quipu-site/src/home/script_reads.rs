@@ -1,7 +1,7 @@
 //! The reads of forwarded scripts on keys that they do not declare, for clients that cache what they read.
 //!
 //! The asking site tracks the declared keys when it sends a script, but only the home sees the others. So the task
-//! ends with [`LIST_READS`], whose reply has each such read and the digest of its reply. The asking site tracks
+//! ends with `QUIPU.READS`, whose reply has each such read and the digest of its reply. The asking site tracks
 //! their keys from then on. It also repeats the reads on its own store, because a key can have changed already.
 
 use quipu_store::{
@@ -12,9 +12,6 @@ use serde_bytes::ByteBuf;
 
 use super::executor::decode;
 use crate::protocol::{Task, arg_slices};
-
-/// The last command of a task whose reads the home lists. No client can call it.
-const LIST_READS: &[u8] = b"QUIPU.READS";
 
 /// Maximum size of the list of one task, in bytes. It is in the log of every site.
 const MAX_LIST: usize = 1 << 20;
@@ -48,18 +45,6 @@ pub struct UndeclaredRead {
     pub keys: Vec<Vec<u8>>,
     /// True if this site's reply to the read differs from the one that the script got.
     pub is_stale: bool,
-}
-
-impl Task {
-    /// Asks the home for the [undeclared reads](crate::Site::undeclared_reads) of the scripts. No command may follow.
-    pub fn ask_for_reads(&mut self) {
-        self.commands.push(vec![ByteBuf::from(LIST_READS)]);
-    }
-
-    /// Returns true after [`Self::ask_for_reads`].
-    pub fn asks_for_reads(&self) -> bool {
-        self.commands.last().is_some_and(|args| is_list_reads(args))
-    }
 }
 
 impl ReadList {
@@ -97,17 +82,13 @@ impl ReadList {
         self.reads.push(ListedRead { database, args, digest: reply.as_deref().map(digest_of_reply) });
     }
 
-    /// Writes the reply to [`LIST_READS`]. It is null if there are too many reads.
+    /// Writes the reply to `QUIPU.READS`. It is null if there are too many reads.
     pub(super) fn write(&self, out: &mut dyn Output) {
         match postcard::to_allocvec(&self.reads) {
             Ok(list) if self.bytes <= MAX_LIST => out.bulk(&list),
             _ => out.null(),
         }
     }
-}
-
-pub(super) fn is_list_reads(args: &[ByteBuf]) -> bool {
-    matches!(args, [name] if name[..] == *LIST_READS)
 }
 
 /// Returns the reads that a result lists, or `None` if they are unknown.

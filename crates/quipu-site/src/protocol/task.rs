@@ -4,6 +4,9 @@ use quipu_store::{CommandSpec, Mode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+/// The last command of a task whose reads the home lists. No client can call it.
+const LIST_READS: &[u8] = b"QUIPU.READS";
+
 /// Commands that a home runs together: a transaction, or a part of a pipeline.
 ///
 /// The result of a pipeline is the replies of its commands, one after the other.
@@ -31,6 +34,16 @@ impl Task {
     pub fn sources(&self) -> Vec<&[u8]> {
         let args = self.arguments();
         self.waits().map(|command| command.sources(&args).map(|at| args[at]).collect()).unwrap_or_default()
+    }
+
+    /// Asks the home for the [undeclared reads](crate::Site::undeclared_reads) of the scripts. No command may follow.
+    pub fn ask_for_reads(&mut self) {
+        self.commands.push(vec![ByteBuf::from(LIST_READS)]);
+    }
+
+    /// Returns true after [`Self::ask_for_reads`].
+    pub fn asks_for_reads(&self) -> bool {
+        self.commands.last().is_some_and(|args| is_list_reads(args))
     }
 
     /// Returns the command if it waits for an element.
@@ -80,6 +93,11 @@ impl Task {
         let [args] = &self.commands[..] else { return None };
         CommandSpec::find(args).filter(|command| command.can_wait() && self.watched.is_none())
     }
+}
+
+/// Returns true for the command that [`Task::ask_for_reads`] adds.
+pub(crate) fn is_list_reads(args: &[ByteBuf]) -> bool {
+    matches!(args, [name] if name[..] == *LIST_READS)
 }
 
 pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {

@@ -91,7 +91,7 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
     assert_eq!(site.stop(), Some(0));
     drop(paris);
     let data = site.dir.0.join("data");
-    for name in site.files().filter(|name| name.contains('-')) {
+    for name in site.files().filter(|name| name.starts_with("log-") || name.starts_with("copy-")) {
         let path = data.join(&name);
         let whole = fs::read(&path).unwrap();
         for part in [None, Some(0), Some(whole.len() / 2), Some(whole.len() - 1)] {

@@ -7,8 +7,7 @@ use serde_bytes::Bytes;
 use smallvec::smallvec;
 
 use super::position::{ListPosition, Step, mark_of};
-use super::{List, ListChange, Spans};
-use crate::collections::Element;
+use super::{Element, List, ListChange, Spans};
 use crate::database::key_at;
 use crate::format::{LISTS, POPPED_POSITIONS};
 use crate::keyspace::Content;

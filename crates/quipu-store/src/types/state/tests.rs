@@ -278,7 +278,9 @@ fn a_delta_that_arrives_at_two_sites_needs_no_settlement_and_a_new_one_no_compar
             let [known, new] = [&current, &delta].map(|bytes| MeasuredState::decode(bytes));
             assert!(!known.is_some_and(|known| known.overlaps(&new.unwrap())), "class {class}");
 
-            sites.iter_mut().for_each(|site| _ = state(site, "JOIN", &[&delta]));
+            for site in &mut sites {
+                state(site, "JOIN", &[&delta]);
+            }
             heal(&mut sites);
             settle_disputes(&mut sites[0]);
             assert!(frames_of(&mut sites[0]).is_empty(), "class {class}");
