@@ -79,8 +79,19 @@ fn place_of_all_keys(store: &Store) -> Place {
     if strong.peek().is_none() {
         return Place::Everywhere;
     }
-    let key = strong.find(|prefix| !is_default(prefix)).or_else(|| store.any_strong_key());
-    key.map_or(Place::Everywhere, |key| place_of(store, key, Mode::Strong))
+    let mut chosen = strong.filter(|prefix| !is_default(prefix));
+    let Some(key) = chosen.next().or_else(|| store.any_strong_key()) else { return Place::Everywhere };
+
+    // A home that is cut off would go on deciding about keys that seem to be gone.
+    let first = site_of(store, key);
+    let is_absent = |prefix: &[u8]| {
+        let home = site_of(store, prefix).filter(|_| store.homes.mode_of(prefix) == Mode::Strong);
+        home != first && home.is_some_and(|site| !store.is_present(site))
+    };
+    if chosen.any(is_absent) || store.homes.all().iter().any(|(prefix, _)| is_absent(prefix)) {
+        return Place::Several;
+    }
+    place_of(store, key, Mode::Strong)
 }
 
 fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {
@@ -111,4 +122,26 @@ fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
 
 pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> bool {
     home_of(task, store, replica).is_some_and(|site| site != store.id().node.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Input;
+    use crate::testing::Host;
+
+    #[test]
+    fn a_flush_needs_every_home_of_strong_keys() {
+        let mut paris = Host::new("paris");
+        paris.link_to("tokyo", 1);
+        paris.store.set_mode(b"", Some(Mode::Strong));
+        paris.store.set_home(b"jp:", "tokyo", false);
+        assert_eq!(place_of_all_keys(&paris.store), place_of(&paris.store, b"", Mode::Strong));
+
+        paris.step(Input::Unlinked("tokyo".into()));
+        assert_eq!(place_of_all_keys(&paris.store), Place::Several);
+
+        paris.store.set_mode(b"jp:", Some(Mode::Decisions));
+        assert_ne!(place_of_all_keys(&paris.store), Place::Several);
+    }
 }

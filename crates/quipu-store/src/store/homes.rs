@@ -464,7 +464,7 @@ impl Store {
     }
 
     /// Returns true if a site is this one, the elected home, its leader, or linked.
-    pub(crate) fn is_present(&self, site: &str) -> bool {
+    pub fn is_present(&self, site: &str) -> bool {
         let is_leader = self.draft.leader().is_some_and(|leader| site == leader.as_str());
         site == self.id().node.as_str() || site == ELECTED || is_leader || self.peers.linked().contains(site)
     }

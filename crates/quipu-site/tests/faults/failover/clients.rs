@@ -461,6 +461,9 @@ impl Cluster {
         if matches!(request.purpose, Purpose::Pop) {
             self.clients.jobs.note_pop(request.incarnation);
         }
+        if place == Place::Several && matches!(request.purpose, Purpose::Flushed(_)) {
+            return self.fail(at, &request, true);
+        }
         let replies = if !request.sources.is_empty() {
             self.site(at).wait(task, now).map(|reply| decode(&reply))
         } else if self.site(at).is_here(&place) {

@@ -11,6 +11,8 @@ pub(super) const PLAIN_SET: &str = "flushed";
 pub(super) struct Flushes {
     commands: Vec<Command>,
     events: u64,
+    /// True if the strong set may have had another home than a flush, which is a plain write for it then.
+    has_second_home: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +56,10 @@ impl Flushes {
         self.commands[number].completed = Some(self.events);
     }
 
+    pub(super) const fn note_second_home(&mut self) {
+        self.has_second_home = true;
+    }
+
     pub(super) fn refuse(&mut self, number: usize) {
         self.commands[number].is_refused = true;
     }
@@ -68,12 +74,14 @@ impl Flushes {
                 kind => kind == Kind::StrongAddition,
             };
 
+            let is_ordered = is_strong && !self.has_second_home;
+
             if left.contains(&number) {
                 // A flush sees the plain writes of its own site, and maybe no others.
                 let removes = |flush: &Command| {
                     flush.completed.is_some()
                         && addition.precedes(flush)
-                        && (is_strong || flush.incarnation == addition.incarnation)
+                        && (is_ordered || !is_strong && flush.incarnation == addition.incarnation)
                 };
                 if addition.is_refused || flushes().any(removes) {
                     return Err(format!("{number} was refused or flushed, but is there"));
@@ -84,10 +92,11 @@ impl Flushes {
             let is_durable =
                 addition.completed.is_some() && (is_strong || alive.contains(&addition.incarnation));
             // A flush that has spared an earlier decision was before that.
-            let follows_survivor = left
-                .iter()
-                .map(|earlier| &self.commands[*earlier])
-                .any(|earlier| earlier.kind == Kind::StrongAddition && earlier.precedes(addition));
+            let follows_survivor = !self.has_second_home
+                && left
+                    .iter()
+                    .map(|earlier| &self.commands[*earlier])
+                    .any(|earlier| earlier.kind == Kind::StrongAddition && earlier.precedes(addition));
             if is_durable && (follows_survivor || flushes().all(|flush| flush.precedes(addition))) {
                 return Err(format!("{number} was added after all flushes, but is lost"));
             }

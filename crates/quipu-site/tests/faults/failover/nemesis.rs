@@ -309,7 +309,10 @@ impl Cluster {
         let site = format!("s{}", self.rng.usize(..self.machines.len()));
         let is_elected = self.site(at).store.homes.home_of(b"").is_some_and(|(_, home)| home.site == ELECTED);
         let arguments = match fault {
-            Fault::SwitchPrefix => format!("xs: {}", self.draw(&["AUTO", "REMOVE", &site])),
+            Fault::SwitchPrefix => {
+                self.clients.flushes.note_second_home();
+                format!("xs: {}", self.draw(&["AUTO", "REMOVE", &site]))
+            }
             Fault::Switch if is_elected => format!("* {site}"),
             Fault::Switch => "* AUTO".to_owned(),
             _ => format!("* AUTO {site}"),
