@@ -69,6 +69,24 @@ fn an_open_decision_is_hidden_from_the_leaders_store() {
 }
 
 #[test]
+fn a_renewal_that_outlives_a_deletion_is_a_race() {
+    for (is_delivered, decision, races) in [(false, "SET k new XX", 1), (true, "SET k new NX", 0)] {
+        let mut cluster = Cluster::new();
+        cluster.task("SET k old NX");
+        cluster.commit_all();
+
+        cluster.plain(2, "DEL k");
+        if is_delivered {
+            cluster.sync();
+        }
+        assert_eq!(cluster.task(decision), ok());
+        cluster.commit_all();
+
+        assert_eq!(cluster.sites[2].races.found.total(crate::RaceKind::Revive), races, "{decision}");
+    }
+}
+
+#[test]
 fn the_keys_of_open_frames_are_pinned() {
     let mut cluster = cluster_with("RPUSH jobs a b");
     assert_eq!([cluster.task("LPOP jobs"), cluster.task("INCR n")], [bulk("a"), Reply::Integer(1)]);

@@ -159,7 +159,28 @@ fn size_of_entry((key, field): &Subject) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{pair, pass, say};
+    use crate::Reply;
+    use crate::testing::{pair, pass, say, say_all};
+
+    #[test]
+    fn a_removal_takes_the_renewal_of_a_fixed_home_but_not_its_next_lock() {
+        for (lines, left) in [("SET k new XX EX 500", 0), ("DEL k; SET k new NX; SET k newer XX", 1)] {
+            let [mut paris, mut tokyo] = pair();
+            paris.set_home(b"", "paris", false);
+            say(&mut paris, "SET k old NX EX 500");
+            assert!(paris.is_claim(b"k"));
+            pass(&mut paris, &mut tokyo);
+
+            say_all(&mut paris, lines);
+            say(&mut tokyo, "DEL k");
+            pass(&mut tokyo, &mut paris);
+            pass(&mut paris, &mut tokyo);
+
+            for site in [&mut paris, &mut tokyo] {
+                assert_eq!(say(site, "EXISTS k"), Reply::Integer(left), "{lines}");
+            }
+        }
+    }
 
     #[test]
     fn an_update_is_forgotten_once_all_members_have_it() {

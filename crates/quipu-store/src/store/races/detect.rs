@@ -4,6 +4,7 @@
 
 use std::hash::Hash;
 
+use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::claims::{Claim, Claims, Direction, KeyHash};
@@ -15,6 +16,7 @@ use crate::frame::{Frame, Parsed, keys_of};
 use crate::keyspace::{Content, Keyspace};
 use crate::number::Number;
 use crate::store::Store;
+use crate::types::chain::ELECTED;
 use crate::types::expiries::Expiry;
 use crate::types::list::ListChange;
 use crate::types::stock::is_stock;
@@ -92,8 +94,8 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     let (keys, history, now, me) = (&store.keys, &store.history, store.now, store.me);
     let (recent, id) = (&store.recent, store.id());
     let super::Races { found, claims, budget, .. } = &mut store.races;
-    let mut unseen = Unseen { keys, history, claims, now, me, seen, checks: 0 };
     let site = frame.header.incarnation.node;
+    let mut unseen = Unseen { keys, history, claims, now, me, site, seen, checks: 0 };
     let mut checked = 0;
     let mut settle = |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
         checked += 1;
@@ -161,6 +163,8 @@ struct Unseen<'a> {
     claims: &'a mut Claims,
     now: u64,
     me: Incarnation,
+    /// The site of the author.
+    site: NodeName,
     /// The number of this site's latest change that the author had seen.
     seen: u64,
     /// The number of members that were checked.
@@ -242,6 +246,15 @@ impl<'a> Unseen<'a> {
         {
             return Some(race);
         }
+
+        // An elected home remembers no updates, so its renewal outlives this site's deletion.
+        if is_decided(time)
+            && self.site.as_str() == ELECTED
+            && let Some(race) = self.claimed(key, Claim::Deleted, RaceKind::Revive)
+        {
+            return Some(race);
+        }
+
         let is_lost = own.is_some_and(|(_, own)| Some(own) != value);
         let kind = if value.is_some() { RaceKind::Overwrite } else { RaceKind::Edit };
         self.claimed(key, Claim::Swapped, RaceKind::Swap).or(is_lost.then_some((kind, None)))

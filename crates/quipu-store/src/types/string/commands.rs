@@ -165,10 +165,11 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         store.refresh(key);
         // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
         let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
-        if options.if_missing || options.comparison.is_some() || options.if_there && store.is_claim(key) {
+        if options.if_missing || options.comparison.is_some() {
             claim(store, key, value, keeps_expiry);
         } else if options.if_there {
-            update(store, Target::key(key), |store| write_string(store, key, value, keeps_expiry));
+            let write = if store.is_claim(key) { claim } else { write_string };
+            update(store, Target::key(key), |store| write(store, key, value, keeps_expiry));
         } else {
             write_string(store, key, value, keeps_expiry);
         }
