@@ -121,7 +121,7 @@ pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_functi
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
 pub use store::chain::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::elections::AwaitedElection;
-pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched};
+pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched, can_race};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent,

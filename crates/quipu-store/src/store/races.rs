@@ -111,6 +111,11 @@ pub fn announce_watched(store: &mut Store, name: &[u8]) {
     }
 }
 
+/// Returns true if the store knows another writer, so that there can be races.
+pub const fn can_race(store: &Store) -> bool {
+    !store.history.is_alone()
+}
+
 /// Notes that the latest change has set a bit which was 0.
 pub(crate) fn note_bit_set(store: &mut Store, key: &[u8], at: u32) {
     note(store, key, Claim::BitSet(at));

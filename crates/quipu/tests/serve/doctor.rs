@@ -114,6 +114,22 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
 }
 
 #[test]
+fn a_plain_write_beside_a_watch_at_the_home_is_a_race() {
+    let cluster = Distant::start();
+    let [mut paris, mut tokyo] = cluster.sites.each_ref().map(Site::client);
+    paris.expect(&[("SET k 1", "+OK")]);
+    cluster.sync();
+
+    cluster.proxies.iter().for_each(Proxy::cut);
+    tokyo.expect(&[("INCR k", ":2")]);
+    paris.expect(&[("WATCH k", "+OK"), ("MULTI", "+OK"), ("SET k 20", "+QUEUED"), ("EXEC", "*[+OK]")]);
+    cluster.proxies.iter().for_each(Proxy::heal);
+    cluster.sync();
+
+    assert!(tokyo.call("QUIPU.RACES").contains("\"watch\""));
+}
+
+#[test]
 fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
     let mut paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);

@@ -1,6 +1,7 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
+use quipu_site::{Place, Site};
+use quipu_store::{BatchErrors, CommandSpec, Mode, Output, SharedBytes, announce_watched, can_race};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -82,6 +83,9 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
     } else {
+        if writes {
+            announce_watches(&mut server.shard_mut(range)?.0.site, session);
+        }
         run_queue(server, session, range, queue, grows)?;
         if writes {
             // After a spill, the last changes are in a later frame than their commands have noted.
@@ -90,6 +94,15 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         }
     }
     Ok(Response::Written)
+}
+
+/// Announces the watched keys whose home is this site, as it does for a forwarded transaction.
+fn announce_watches(site: &mut Site, session: &Session) {
+    for name in session.transaction().watched() {
+        if can_race(&site.store) && !matches!(site.place_of(name, Mode::Decisions), Place::Everywhere) {
+            announce_watched(&mut site.store, name);
+        }
+    }
 }
 
 /// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
