@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Reply, Store, execute};
+use quipu_store::{Cursor, Database, FORMAT, OLDEST, RaceKind, Receipt, Replies, Reply, Store, execute};
 
 mod bits;
 mod eviction;
@@ -307,6 +307,24 @@ fn a_removal_takes_a_concurrent_update_but_no_value_that_was_written_anew() {
     ] {
         timed_case("SET k old EX 600", update, removal, &[("GET k", value)]);
         timed_case("SET k old EX 600", removal, update, &[("GET k", value)]);
+    }
+}
+
+#[test]
+fn an_increment_beside_an_edit_is_lost_and_reported() {
+    for before in ["SET k 10", "INCRBY k 10"] {
+        for (edit, value) in
+            [("APPEND k x", "10x"), ("SETRANGE k 0 x", "x0"), ("BITFIELD k SET u8 8 120", "1x")]
+        {
+            for (one, other) in [("INCR k", edit), (edit, "INCR k")] {
+                let mut sites = Sites::apart(FORMAT, before, (0, one), (1, other), 1000);
+                for site in 0..2 {
+                    assert_eq!(show(&sites.call(site, "GET k")), value, "{before} | {one} || {other}");
+                    let races = sites.stores[site].races.found.total(RaceKind::Edit);
+                    assert_eq!(races, 1, "{before} | {one} || {other}, site {site}");
+                }
+            }
+        }
     }
 }
 

@@ -261,8 +261,14 @@ impl<'a> Unseen<'a> {
     }
 
     /// Checks an edit. Both apply, but the replies lack each other, or one overwrites bytes of the other.
+    /// An increment beside it can be lost.
     fn edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
-        let log = self.content(name)?.object()?.scalar.edits()?;
+        let content = self.content(name)?;
+        if content.own_increments(&Target::key(name), self.me).is_some_and(|own| self.has(own.last)) {
+            return Some(RaceKind::Edit);
+        }
+
+        let log = content.object()?.scalar.edits()?;
         let mut own = log.newest().take(COMPARED_EDITS).filter(|(dot, _)| self.has(*dot));
         let adds = |field: &BitField| matches!(field.action, FieldAction::Add(_));
         own.find_map(|(_, own)| match (own, edit) {
@@ -336,6 +342,11 @@ impl<'a> Unseen<'a> {
 
     fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
         let content = self.content(at.key)?;
+        let edits = content.object().and_then(|object| object.scalar.edits()).filter(|_| at.field.is_none());
+        if edits.is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot))) {
+            return Some((RaceKind::Edit, None));
+        }
+
         let own = content.own_increments(at, self.me)?;
         // The fields of a stock are its bookkeeping, and no reply shows them.
         let is_race = self.has(own.last) && !content.part::<Fields>().is_some_and(is_stock);

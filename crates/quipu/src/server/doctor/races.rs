@@ -193,7 +193,7 @@ const fn explain(kind: RaceKind) -> &'static str {
         RaceKind::Edit => {
             "Two sites changed parts of a string, and the changes were not merged exactly: a site was away for \
              too long, or the cluster writes an older format. An APPEND, SETRANGE or BITFIELD may be lost, out \
-             of order, or back after a deletion."
+             of order, or back after a deletion. Or one site incremented the string meanwhile, and that may be lost."
         }
         RaceKind::Watch => {
             "A transaction ran after WATCH, although a plain write of a watched key had not reached the home in \
