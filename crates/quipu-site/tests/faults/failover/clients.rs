@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Outcome, Place, Task};
+use quipu_site::{Outcome, Place, SEVERAL, Task};
 use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
@@ -515,6 +515,10 @@ impl Cluster {
         let result = match (purpose, &replies[0]) {
             (Purpose::Operate, _) => Ok(()),
             (_, Reply::Error(error)) if error.starts_with("OOM") && may_be_full => Ok(()),
+            // The home of the flush has no link to that of the strong set.
+            (Purpose::Flushed(number), Reply::Error(error)) if error == SEVERAL => {
+                flushes.note_several(*number)
+            }
             (_, Reply::Error(error)) => Err(format!("{purpose:?} at s{at} fails: {error}")),
             (Purpose::Flushed(number), Reply::Integer(1) | Reply::Status(_)) => {
                 flushes.complete(*number);

@@ -64,6 +64,14 @@ impl Flushes {
         self.commands[number].is_refused = true;
     }
 
+    /// Notes that a command was refused because its keys have several homes.
+    pub(super) fn note_several(&mut self, number: usize) -> Result<(), String> {
+        self.refuse(number);
+
+        let is_justified = self.has_second_home && self.commands[number].kind == Kind::Flush;
+        if is_justified { Ok(()) } else { Err(format!("{number} has one home, but was refused")) }
+    }
+
     /// Checks the final members of both sets. `alive` are the incarnations that have lost no write.
     pub(super) fn check(&self, left: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
         let flushes = || self.commands.iter().filter(|flush| flush.kind == Kind::Flush && !flush.is_refused);
