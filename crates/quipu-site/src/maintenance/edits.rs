@@ -7,6 +7,7 @@ use serde_bytes::Bytes;
 use crate::protocol::{MAX_CLOCK_SKEW, Message, SteadyTime};
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
+use crate::shared_log::SharedLog;
 
 /// Maximum number of strings that are written anew at a time. They can be long.
 const MAX_REWRITTEN: usize = 100;
@@ -14,16 +15,19 @@ const MAX_REWRITTEN: usize = 100;
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the edits that no member can still precede, and writes the strings anew on which sites may differ.
-pub(super) fn fold(others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+/// Folds the edits that no site can still precede, and writes the strings anew on which sites may differ.
+/// `others` includes the sites that are joining over links.
+pub(super) fn fold(others: &[NodeName], peers: &Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
     if !cx.store.keys.has_edits() || cx.replica.is_loading() || cx.replica.clock().is_unverified() {
         return;
     }
     let linked: Vec<_> = peers.linked_names().collect();
-    let members = progress(&[others, &linked].concat(), peers, cx.store);
+    let members = progress(others, peers, cx.store);
     let present = progress(&linked, peers, cx.store);
+    let preceding = shared_log.map(SharedLog::preceding_joins);
 
-    for (key, _) in fold_edits(cx.store, others, &members, &present).into_iter().take(MAX_REWRITTEN) {
+    let conflicts = fold_edits(cx.store, others, &members, &present, preceding.as_ref());
+    for (key, _) in conflicts.into_iter().take(MAX_REWRITTEN) {
         rewrite_string(cx.store, &key);
     }
 }
@@ -36,7 +40,7 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
     }
     let old =
         CommonProgress { version: cx.store.version(), time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW) };
-    let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old);
+    let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old, None);
 
     if cx.store.format() >= EDITS && cx.now.steady.since(*asked) >= ASK_EVERY {
         *asked = cx.now.steady;

@@ -15,6 +15,7 @@ use quipu_crdt::{NodeName, VersionVector};
 use crate::protocol::{Effect, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers};
+use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
 pub(crate) use values::ValueRequests;
 
@@ -30,7 +31,12 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
 }
 
 /// Drops the store's metadata that no member can need any more, and frees removed content that is left.
-pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
+pub(crate) fn collect_garbage(
+    others: &[NodeName],
+    peers: &mut Peers,
+    shared_log: Option<&SharedLog>,
+    cx: &mut Cx<'_>,
+) {
     peers.fold_incarnations(others, cx.store);
     // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site
     // without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
@@ -44,11 +50,15 @@ pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut C
     drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
     quipu_store::settle_disputes(cx.store);
-    cx.store.settle(&others.iter().copied().chain(peers.linked_names()).collect::<Vec<_>>());
+
+    // A site writes before this one knows it as a member. Through a shared log it can join without any link.
+    let writers: Vec<_> = peers.with_recently_linked(others, cx.store.now()).collect();
+    cx.store.expect_others(shared_log.is_some());
+    cx.store.settle(&writers);
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
         cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));
     }
-    edits::fold(others, peers, cx);
+    edits::fold(&writers, peers, shared_log, cx);
 }
 
 /// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.
@@ -64,9 +74,10 @@ pub(crate) fn collect_read_only(members: &[NodeName], requests: &mut ValueReques
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{FORMAT, keys_of};
+    use quipu_store::{FORMAT, keys_of, merges_edits};
 
     use super::*;
+    use crate::replication::JOINS_WITHIN;
     use crate::testing::Host;
     use crate::{Input, Message};
 
@@ -126,6 +137,27 @@ mod tests {
             paris.step(Input::Tick);
             assert_eq!(paris.store.keys.expiring() > 0, is_kept, "{since:?}");
         }
+    }
+
+    #[test]
+    fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining() {
+        let mut paris = Host::new("paris");
+        paris.store.write_format(FORMAT);
+        paris.at(1000).step(Input::Tick);
+        assert!(!merges_edits(&paris.store));
+
+        paris.link_to("tokyo", 0);
+        assert!(merges_edits(&paris.store));
+
+        // Tokyo has the snapshot, but none of its changes has arrived.
+        paris.step(Input::Unlinked("tokyo".into()));
+        paris.at(2000).step(Input::Tick);
+        paris.call("APPEND k paris");
+        paris.at(60_000).step(Input::Tick);
+        assert!(paris.store.keys.has_edits());
+
+        paris.at(JOINS_WITHIN + 2000).step(Input::Tick);
+        assert!(!paris.store.keys.has_edits() && !merges_edits(&paris.store));
     }
 
     /// Otherwise the others may no longer remember what the site lacks, and could not apply the change.

@@ -30,6 +30,9 @@ pub(crate) fn max_silence(site: &str) -> u64 {
 /// milliseconds. Another site could have the changes.
 const GAP: u64 = 2000;
 
+/// Time for which a site that has begun to join may still become a member, in milliseconds.
+pub(crate) const JOINS_WITHIN: u64 = 3_600_000;
+
 /// The other sites. One that is joining is linked, but no member yet.
 #[derive(Default)]
 pub(crate) struct Peers {
@@ -91,6 +94,7 @@ impl Peers {
             return Ok(false);
         }
         self.forgotten.remove(&name);
+        store.expect_others(true);
         store.peers.note_linked(name.as_str(), true);
         store.directories.note_other(name.as_str(), theirs.directory);
         let is_on_shared_log = replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
@@ -221,6 +225,19 @@ impl Peers {
     /// Returns these members, and then the sites that are joining.
     pub(crate) fn with_joining(&self, members: &[NodeName]) -> impl Iterator<Item = NodeName> {
         members.iter().copied().chain(self.linked_names().filter(|name| !members.contains(name)))
+    }
+
+    /// Returns these members, and then the sites that are joining or have lost their link while they were.
+    pub(crate) fn with_recently_linked(
+        &self,
+        members: &[NodeName],
+        now: u64,
+    ) -> impl Iterator<Item = NodeName> {
+        let is_recent = move |peer: &Peer| {
+            peer.is_linked() || peer.unlinked.is_some_and(|since| now < since + JOINS_WITHIN)
+        };
+        let strangers = self.iter().filter(move |(name, peer)| !members.contains(name) && is_recent(peer));
+        members.iter().copied().chain(strangers.map(|(name, _)| name))
     }
 
     /// Returns true if no linked site on the shared log has a name before this one.

@@ -27,6 +27,7 @@ mod save;
 mod tests;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Frame, Store};
@@ -37,7 +38,7 @@ use crate::protocol::{
     Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage, WalOffset,
 };
 use crate::replica::{Cx, members, version_up_to};
-use crate::replication::{FrameProgress, Peers, Sender};
+use crate::replication::{FrameProgress, JOINS_WITHIN, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use keepalive::Keepalives;
@@ -91,6 +92,8 @@ pub(crate) struct SharedLog {
     read: Mark,
     /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
     seen: VersionVector,
+    /// The sites that have begun a session without a cluster and are no members yet, and when that was read.
+    joining: BTreeMap<NodeName, SteadyTime>,
     incoming: Incoming,
     loss: Loss,
     keepalives: Keepalives,
@@ -188,6 +191,11 @@ impl SharedLog {
             self.incoming.drop_abandoned(cx.now.steady);
             self.check_gap(cx);
         }
+        if !self.joining.is_empty() {
+            let members = members::names(cx.store);
+            self.joining
+                .retain(|name, since| !members.contains(name) && cx.now.steady < *since + JOINS_WITHIN);
+        }
         self.keepalives.tick(self.is_open(), peers, cx.store);
         self.append_frames(cx);
         if !self.is_open() || self.reload_if_behind(cx) {
@@ -255,6 +263,12 @@ impl SharedLog {
     /// Returns the position of the site's WAL up to which the shared log has everything, if it is open.
     pub(crate) fn known(&self) -> Option<WalOffset> {
         self.is_open().then_some(self.progress.known())
+    }
+
+    /// Returns the changes that each site which is no member yet has before it writes. A new site reads up to its
+    /// first message, so these are the changes that were read here without meeting such a message.
+    pub(crate) fn preceding_joins(&self) -> VersionVector {
+        if self.joining.is_empty() { self.seen.clone() } else { VersionVector::default() }
     }
 
     /// Returns true if the engine has removed messages that no snapshot covers.
@@ -467,6 +481,9 @@ impl SharedLog {
         self.check_cluster(head.cluster, cx.store)?;
         if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
+        }
+        if head.cluster == 0 {
+            self.joining.insert(head.incarnation.node, cx.now.steady);
         }
         // The first part of the snapshot has shown what was there when the session began.
         let is_new = self.read.position + u64::from(cx.replica.only_reads()) > self.fence;

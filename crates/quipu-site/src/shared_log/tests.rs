@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
+use quipu_store::Reply;
+
 use super::{EngineReply, EngineRequest, ON_SHARED_LOG, StoredMessage};
 use crate::testing::{Host, store, write};
 use crate::{Effect, Input, Settings, SnapshotStep};
@@ -240,6 +242,54 @@ fn a_site_that_has_missed_the_messages_writes_no_snapshot_while_their_author_is_
     assert_eq!(world.sites[0].forget("tokyo"), Ok(true));
     world.run(1);
     assert!(!world.sites[0].has_shared_log_gap());
+}
+
+#[test]
+fn an_edit_merges_with_the_write_of_a_new_site_that_its_author_does_not_know() {
+    for is_paris_cut_off in [true, false] {
+        let mut world = World::with(&["paris"]);
+        world.sites[0].call(&format!("SET k {}", "x".repeat(2000)));
+        world.run(2);
+
+        // Either paris reads nothing of tokyo, or only the empty message that begins its session.
+        let tokyo = world.add("tokyo");
+        if is_paris_cut_off {
+            world.stop(0);
+            world.run(2);
+        } else {
+            world.tick();
+            while world.sites[tokyo].is_loading() {
+                assert!(world.answer(tokyo));
+            }
+            world.stop(tokyo);
+        }
+        world.sites[tokyo].call("SET k tokyo");
+        world.run(2);
+
+        world.nodes[0].is_down = false;
+        world.sites[0].at(world.now).call("APPEND k paris");
+        if is_paris_cut_off {
+            // It gets no answer from the engine.
+            (0..50).for_each(|_| world.tick());
+        } else {
+            world.run(5);
+        }
+
+        world.nodes[tokyo].is_down = false;
+        world.run(5);
+        for site in &mut world.sites {
+            assert_eq!(site.call("GET k"), Reply::Bulk(b"tokyoparis".to_vec()), "{is_paris_cut_off}");
+        }
+    }
+}
+
+#[test]
+fn a_lone_site_folds_the_edits_that_it_has_read_in_the_shared_log() {
+    let mut world = World::with(&["paris"]);
+    world.sites[0].call("APPEND k v");
+    assert!(world.sites[0].store.keys.has_edits());
+    world.run(2);
+    assert!(!world.sites[0].store.keys.has_edits());
 }
 
 /// Lets paris append the first part of a large value, and tokyo read it.

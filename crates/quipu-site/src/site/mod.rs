@@ -362,7 +362,7 @@ impl Site {
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
         maintenance::trim_wal(releasable, others, peers, cx);
-        maintenance::collect_garbage(others, peers, cx);
+        maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
         let sources = Sources { replica: cx.replica, peers, is_shared_log_open };
         homes.readiness.check(others, cx.store, sources, cx.now);
         homes.readiness.reduce_lag(cx.store, cx.now);

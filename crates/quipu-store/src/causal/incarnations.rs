@@ -100,6 +100,9 @@ pub(crate) struct History {
     pub(crate) times: Times,
     #[serde(skip)]
     settled: Settled,
+    /// True if a site that is unknown here can have the content, and write.
+    #[serde(skip)]
+    pub(crate) expects_others: bool,
 }
 
 /// The changes that all other sites had seen in their latest frames. All later frames have seen them, too.
@@ -373,9 +376,10 @@ impl History {
         self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
     }
 
-    /// Returns true if this site had no other at the latest [`Self::settle`], and has heard of none since.
+    /// Returns true if this site had no other at the latest [`Self::settle`], has heard of none since, and
+    /// expects none.
     pub(crate) const fn is_alone(&self) -> bool {
-        self.settled.is_alone && self.settled.row.len() == self.ids.len()
+        self.settled.is_alone && self.settled.row.len() == self.ids.len() && !self.expects_others
     }
 
     /// Returns true if a site that is no member was forgotten less than a month ago.

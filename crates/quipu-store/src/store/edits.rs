@@ -27,7 +27,8 @@ impl CommonProgress {
 }
 
 /// Folds the edits of some strings. `all` is the progress of all `others`, the members, and `present` that of the
-/// linked ones. The latter counts once the edits take much memory.
+/// linked ones. The latter counts once the edits take much memory. If sites can join unnoticed, `preceding` has the
+/// changes that they get before they write.
 ///
 /// Returns the strings that may differ between sites, and whose changes all present sites have. Each comes with a
 /// site that has changed it. One member must [write them anew](rewrite_string).
@@ -36,6 +37,7 @@ pub fn fold_edits(
     others: &[NodeName],
     all: &CommonProgress,
     present: &CommonProgress,
+    preceding: Option<&VersionVector>,
 ) -> Vec<(Vec<u8>, NodeName)> {
     let (history, now) = (&store.history, store.now);
     let (chain, ended) = (store.homes.awaited_chain(now), store.homes.ended_chain(now));
@@ -45,11 +47,11 @@ pub fn fold_edits(
 
     let is_in_chain = |dot| chain.is_none_or(|chain| history.has_seen(chain, dot));
     let is_at_present = |dot| present.has(dot, history) && is_in_chain(dot);
-    let is_stable = |dot| {
-        history.settled().has(dot)
-            || !others_may_return && all.has(dot, history) && is_in_chain(dot)
-            || has_many && is_at_present(dot)
-    };
+    let is_at_all =
+        |dot| history.settled().has(dot) || !others_may_return && all.has(dot, history) && is_in_chain(dot);
+    let precedes_joins =
+        |dot: Dot| preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())));
+    let is_stable = |dot| is_at_all(dot) && precedes_joins(dot) || has_many && is_at_present(dot);
     let conflicts = store.keys.fold_edits(&is_stable, history);
 
     let mut quiet = Vec::new();

@@ -427,6 +427,12 @@ impl Store {
         self.flushes
     }
 
+    /// Says whether a site that [`Self::settle`] has not named can get the content. If so, this store writes changes
+    /// that merge with concurrent ones, even if it has no other member.
+    pub const fn expect_others(&mut self, are_expected: bool) {
+        self.history.expects_others = are_expected;
+    }
+
     /// Says which other members there are. An elected home counts as one. What all of them had seen needs less memory.
     pub fn settle(&mut self, others: &[NodeName]) {
         let (chain, ended) = (self.homes.awaited_chain(self.now), self.homes.ended_chain(self.now));

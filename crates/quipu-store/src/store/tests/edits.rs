@@ -116,7 +116,7 @@ impl Editors {
 /// Folds edits, and returns the keys that must be written anew.
 fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
     let others = NAMES.map(NodeName::new);
-    fold_edits(store, &others, progress, progress).into_iter().map(|(key, _)| key).collect()
+    fold_edits(store, &others, progress, progress, None).into_iter().map(|(key, _)| key).collect()
 }
 
 fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
