@@ -100,6 +100,18 @@ exports.bytes = () => readFileSync(join(__dirname, "../quipu_js_bg.wasm"));
 `);
 }
 
+/**
+ * Writes the bindings for CommonJS. They have the extension `.cjs` in place of a `package.json`, which would hide the name
+ * of this package from them.
+ */
+function writeBindings() {
+  mkdirSync(`${root}dist/bindings`, { recursive: true });
+  for (const name of ["codemirror", "react"]) {
+    write(`dist/bindings/${name}.cjs`, commonJs(read(`bindings/${name}.js`).replaceAll('"../lib/', '"../cjs/lib/')));
+    write(`dist/bindings/${name}.d.cts`, read(`bindings/${name}.d.ts`));
+  }
+}
+
 /** The main entry only re-exports, so that a bundler leaves out the families that a page does not import. */
 function mainEntry() {
   const lines = families.map((family) => {
@@ -117,6 +129,7 @@ mkdirSync(`${root}dist/cjs/lib`, { recursive: true });
 for (const name of readdirSync(`${root}lib`).filter((name) => name.endsWith(".js"))) {
   write(`dist/cjs/lib/${name}`, commonJs(read(`lib/${name}`)));
 }
+writeBindings();
 writeInlined("dist", "../lib");
 write("dist/index.js", mainEntry());
 writeEntry("dist", "");

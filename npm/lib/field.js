@@ -1,5 +1,6 @@
 // Keeps a <textarea> or an <input> and a text equal.
 import { compose, mapPlace, rebase } from "./changes.js";
+import { Layout } from "./layout.js";
 import { core } from "./replica.js";
 
 /** @import { Replacement, TextChange, TextSelection } from "./types.js" */
@@ -14,36 +15,15 @@ const EVENTS = ["keydown", "beforeinput", "input", "compositionstart", "composit
 /** @type {WeakMap<object, Binding>} */
 const bindings = new WeakMap();
 
-/** A text as a field shows it. A textarea shows `\r\n` and `\r` as `\n`, and an input shows no line breaks. */
-class Layout {
-  /**
-   * @param {string} text
-   * @param {Field} field
-   */
-  constructor(text, field) {
-    const hidden = field.localName === "textarea" ? /\r(?=\n)/g : /[\r\n]/g;
-    /** The places of the characters that the field leaves out, ascending. */
-    this.hidden = Array.from(text.matchAll(hidden), (match) => match.index);
-    this.shown = text.replace(hidden, "").replace(/\r/g, "\n");
-  }
-
-  /** @param {number} place a place in the text */
-  toField(place) {
-    return place - this.hidden.filter((hidden) => hidden < place).length;
-  }
-
-  /** @param {number} place a place in the field */
-  toText(place) {
-    return this.hidden.reduce((place, hidden) => (hidden < place ? place + 1 : place), place);
-  }
-}
+/** @type {(text: { value: string }, field: Field) => Layout} */
+const layoutOf = (text, field) => new Layout(text.value, field.localName === "textarea");
 
 /** The link between a text and a field. */
 export class Binding {
   /**
    * @param {any} text
    * @param {Field} field
-   * @param {Set<Binding>} active the text's bindings, which this one is in until it is closed
+   * @param {Set<object>} active the text's bindings, which this one is in until it is closed
    */
   constructor(text, field, active) {
     bindings.get(field)?.close();
@@ -52,7 +32,7 @@ export class Binding {
     this.field = field;
     this.active = active.add(this);
     /** The text as of the last update of the field. */
-    this.layout = new Layout(text.value, field);
+    this.layout = layoutOf(text, field);
     /**
      * The text's changes since then. Writing to the field would end the composition of an input method, so they wait.
      *
@@ -139,7 +119,7 @@ export class Binding {
    * @param {Replacement[]} changes
    */
   showTyped(changes) {
-    const layout = new Layout(this.text.value, this.field);
+    const layout = layoutOf(this.text, this.field);
     if (layout.shown === this.field.value) {
       this.layout = layout;
       this.missed = [];
@@ -158,7 +138,7 @@ export class Binding {
   show(selection) {
     const field = this.field;
     const scroll = { scrollTop: field.scrollTop, scrollLeft: field.scrollLeft };
-    this.layout = new Layout(this.text.value, field);
+    this.layout = layoutOf(this.text, field);
     this.missed = [];
     field.value = this.layout.shown;
     const anchor = this.layout.toField(selection.anchor);

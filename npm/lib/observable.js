@@ -4,7 +4,11 @@ import * as check from "./checks.js";
 /** @import { Change } from "./types.js" */
 
 // Internal members have symbols as keys. Private fields would fail behind a proxy, such as Vue's `reactive`.
-const listeners = Symbol.for("quipu-crdt.listeners");
+// Their values are sealed, so that Vue does not wrap what they hold.
+const observers = Symbol.for("quipu-crdt.observers");
+const revision = Symbol.for("quipu-crdt.revision");
+export const unwrapped = Symbol.for("quipu-crdt.unwrapped");
+export const track = Symbol.for("quipu-crdt.track");
 export const announce = Symbol.for("quipu-crdt.announce");
 export const watch = Symbol.for("quipu-crdt.watch");
 
@@ -40,8 +44,9 @@ export function deliver() {
 /** A state with listeners. Subclasses have `value` and `free`. */
 export class Observable {
   constructor() {
-    /** @type {Set<{ listener: (change: Change) => void }>} */
-    this[listeners] = new Set();
+    /** @type {{ self: any, listeners: Set<{ listener: (change: Change) => void }>, proxy: Observable | undefined }} */
+    this[observers] = Object.seal({ self: this, listeners: new Set(), proxy: undefined });
+    this[revision] = 0;
     // React's useSyncExternalStore calls it without the object.
     this.subscribe = this.subscribe.bind(this);
   }
@@ -54,8 +59,8 @@ export class Observable {
     check.callback("listener", listener);
     const entry = { listener };
     this[watch]();
-    this[listeners].add(entry);
-    return () => void this[listeners].delete(entry);
+    this[observers].listeners.add(entry);
+    return () => void this[observers].listeners.delete(entry);
   }
 
   /**
@@ -67,6 +72,29 @@ export class Observable {
     return this.observe((change) => listener(Reflect.get(this, "value"), change));
   }
 
+  /**
+   * Returns this object without a proxy around it.
+   *
+   * @returns {this}
+   */
+  [unwrapped]() {
+    return this[observers].self;
+  }
+
+  /**
+   * Runs before the state is used. A reactive proxy cannot see into WebAssembly memory, nor a change that bypasses it, such
+   * as one from the server. So it sees a read of `revision` here, and a write to it after each change.
+   */
+  [track]() {
+    if (this === this[observers].self) return;
+
+    // Vue's `readonly` warns of a write. It wraps the proxy that accepts one.
+    const proxy = /** @type {any} */ (this);
+    const writable = proxy.__v_isReadonly ? proxy.__v_raw : proxy;
+    if (writable !== this[observers].self) this[observers].proxy = writable;
+    void this[revision];
+  }
+
   /** Runs before a listener is added. */
   [watch]() {}
 
@@ -76,7 +104,10 @@ export class Observable {
    * @param {Change} change
    */
   [announce](change) {
-    const entries = this[listeners];
+    const proxy = this[observers].proxy;
+    if (proxy) queue.calls.push(() => proxy[revision]++);
+
+    const entries = this[observers].listeners;
     for (const entry of entries) queue.calls.push(() => entries.has(entry) && entry.listener(change));
   }
 }

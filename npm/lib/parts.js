@@ -1,9 +1,10 @@
 // One state of named parts. It is plain JavaScript, so a page loads only the WebAssembly modules of its parts' types.
 import * as check from "./checks.js";
 import { decodeNamed, encodeNamed } from "./named.js";
-import { Observable, announce, deliver } from "./observable.js";
+import { Observable, announce, deliver, track } from "./observable.js";
 import { core, merge, parent, record, shareHistory } from "./replica.js";
 
+const inner = Symbol.for("quipu-crdt.inner");
 const members = Symbol.for("quipu-crdt.members");
 
 /** Several replicas that are synchronized, observed and undone as one. `types.d.ts` documents the methods. */
@@ -19,7 +20,7 @@ export class Parts extends Observable {
       throw check.wrong("shape", shape, "an object of classes, such as { title: Text, likes: PnCounter }");
     }
     /** @type {{ parts: Map<string, any>, texts: any[], value: Record<string, unknown> | undefined }} */
-    this[members] = { parts: new Map(), texts: [], value: undefined };
+    this[inner] = Object.seal({ parts: new Map(), texts: [], value: undefined });
     for (const key of Object.keys(shape)) {
       const type = shape[key];
       if (key in this) throw new TypeError(`shape: a part cannot be named "${key}", which is a member of Parts; rename it`);
@@ -35,6 +36,11 @@ export class Parts extends Observable {
       this[members].parts.set(key, part);
       Object.defineProperty(this, key, { get: () => part, enumerable: true });
     }
+  }
+
+  get [members]() {
+    this[track]();
+    return this[inner];
   }
 
   /** @returns {string} */

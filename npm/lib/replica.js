@@ -2,8 +2,8 @@
 //
 // The files in this directory use no destructuring, which esbuild refuses to build for Safari 14.
 import * as check from "./checks.js";
-import { Observable, announce, deliver } from "./observable.js";
-import { reuse } from "./reuse.js";
+import { Observable, announce, deliver, track } from "./observable.js";
+import { freezeCounters, reuse } from "./reuse.js";
 
 /** @import { Change } from "./types.js" */
 
@@ -18,18 +18,23 @@ export const record = Symbol.for("quipu-crdt.record");
 export const publish = Symbol.for("quipu-crdt.publish");
 export const changed = Symbol.for("quipu-crdt.changed");
 export const cached = Symbol.for("quipu-crdt.cached");
-const cache = Symbol.for("quipu-crdt.cache");
+const inner = Symbol.for("quipu-crdt.inner");
 
 /** A replica whose state is in WebAssembly memory. */
 export class Replica extends Observable {
   /** @param {any} object an object of the glue */
   constructor(object) {
     super();
-    this[core] = object;
     /** @type {((change: Change) => Uint8Array) | undefined} */
     this[parent] = undefined;
-    /** @type {{ revision: number, values: Map<string, { revision: number, value: unknown }> }} */
-    this[cache] = { revision: 0, values: new Map() };
+    /** @type {{ object: any, revision: number, values: Map<string, { revision: number, value: unknown }> }} */
+    this[inner] = Object.seal({ object: Object.seal(object), revision: 0, values: new Map() });
+  }
+
+  /** The glue must never see a proxy: `free` would not cancel the finalizer, which would free the memory again. */
+  get [core]() {
+    this[track]();
+    return this[inner].object;
   }
 
   /**
@@ -62,7 +67,7 @@ export class Replica extends Observable {
    */
   [record](change) {
     if (!this[core].takeChanged()) return false;
-    this[cache].revision++;
+    this[inner].revision++;
     this[announce](change);
     return true;
   }
@@ -95,11 +100,12 @@ export class Replica extends Observable {
    * @param {string} name
    */
   [cached](name) {
-    const revision = this[cache].revision;
-    const old = this[cache].values.get(name);
+    this[track]();
+    const revision = this[inner].revision;
+    const old = this[inner].values.get(name);
     if (old?.revision === revision) return old.value;
-    const value = reuse(old?.value, this[core][name]);
-    this[cache].values.set(name, { revision, value });
+    const value = reuse(old?.value, freezeCounters(this[core][name]));
+    this[inner].values.set(name, { revision, value });
     return value;
   }
 }

@@ -7,6 +7,19 @@ const counters = Symbol.for("quipu-crdt.counters");
 const isContainer = (value) => typeof value === "object" && value !== null;
 
 /**
+ * Freezes the hidden lists in a value of a document, and returns the value. Vue would wrap them otherwise, which a proxy must
+ * not do to a constant property.
+ *
+ * @param {any} value
+ */
+export function freezeCounters(value) {
+  if (!isContainer(value)) return value;
+  Object.freeze(value[counters]);
+  for (const child of Object.values(value)) freezeCounters(child);
+  return value;
+}
+
+/**
  * Returns `old` if it equals `fresh`. Otherwise returns `fresh`, with its unchanged children replaced by the old ones.
  *
  * @param {any} old

@@ -2,12 +2,22 @@
 import { fromEdits } from "./changes.js";
 import * as check from "./checks.js";
 import { Binding, siblings } from "./field.js";
-import { announce, watch } from "./observable.js";
+import { announce, unwrapped, watch } from "./observable.js";
 import { Replica, core, merge, publish, shareHistory } from "./replica.js";
+import { splitsPair, widen } from "./surrogates.js";
 
-/** @import { Change, Replacement, TextSelection } from "./types.js" */
+/** @import { Change, Replacement, TextChange, TextSelection } from "./types.js" */
+
+/**
+ * The link to a field or an editor. The text calls `update` at each change, before any listener can make another.
+ *
+ * @typedef {{ update(change: TextChange): void, close(): void }} Link
+ */
 
 const editor = Symbol.for("quipu-crdt.editor");
+
+/** The method that adds a `Link`. */
+export const attach = Symbol.for("quipu-crdt.attach");
 
 export class Editable extends Replica {
   /** @param {any} object a `Text` of the glue */
@@ -15,8 +25,8 @@ export class Editable extends Replica {
     super(object);
     /** @type {Editable[]} */
     this[siblings] = [this];
-    /** @type {{ isWatched: boolean, bindings: Set<Binding> }} */
-    this[editor] = { isWatched: false, bindings: new Set() };
+    /** @type {{ isWatched: boolean, bindings: Set<Link> }} */
+    this[editor] = Object.seal({ isWatched: false, bindings: new Set() });
   }
 
   get canUndo() {
@@ -44,8 +54,7 @@ export class Editable extends Replica {
     const list = replacements(changes);
     if (typeof (options ?? {}) !== "object") throw check.wrong("options", options, "an object");
     const ends = check.optional(selectionEnds, "selection", options?.selection) ?? [];
-    const places = list.flatMap((change) => [change.from, change.to]);
-    const delta = this[core].edit(places, list.map((change) => change.insert), ends);
+    const delta = replace(this, list, ends);
     this[publish]({ delta, local: true, origin: options?.origin });
     return delta;
   }
@@ -66,13 +75,24 @@ export class Editable extends Replica {
   bind(field) {
     if (typeof field?.selectionStart !== "number") throw check.wrong("field", field, "a <textarea> or an <input> for text");
     this[watch]();
-    const binding = new Binding(this, field, this[editor].bindings);
+    const binding = new Binding(this[unwrapped](), field, this[editor].bindings);
     return () => binding.close();
   }
 
   free() {
     for (const binding of this[editor].bindings) binding.close();
     super.free();
+  }
+
+  /**
+   * Adds a link, and returns a function that removes it.
+   *
+   * @param {Link} link
+   */
+  [attach](link) {
+    this[watch]();
+    this[editor].bindings.add(link);
+    return () => void this[editor].bindings.delete(link);
   }
 
   /**
@@ -106,10 +126,34 @@ export class Editable extends Replica {
 
   /** @param {Change} change */
   [announce](change) {
-    if (!this[editor].isWatched) return;
+    if (!this[editor].isWatched) return super[announce](change);
     const described = { ...change, changes: fromEdits(this[core].takeEdits()) };
     super[announce](described);
     for (const binding of this[editor].bindings) binding.update(described);
+  }
+}
+
+/**
+ * Makes replacements, and returns the delta.
+ *
+ * @param {Editable} text
+ * @param {Replacement[]} changes
+ * @param {number[]} ends the ends of the selection, if there is one
+ * @returns {Uint8Array}
+ */
+function replace(text, changes, ends) {
+  /** @type {(list: Replacement[], selection: number[]) => Uint8Array} */
+  const edit = (list, selection) =>
+    text[core].edit(list.flatMap((change) => [change.from, change.to]), list.map((change) => change.insert), selection);
+
+  try {
+    return edit(changes, ends);
+  } catch (error) {
+    // A refused edit changes nothing. Looking for split characters only now saves a copy of the text for each keystroke.
+    const value = text[core].value;
+    const widened = widen(changes, value);
+    if (!widened || error instanceof RangeError) throw error;
+    return edit(widened, ends.map((end) => (splitsPair(value, end) ? end - 1 : end)));
   }
 }
 

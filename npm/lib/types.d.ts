@@ -13,7 +13,7 @@ export interface Change {
   delta: Uint8Array;
   /** True if a method of this replica made the change, and false if it was joined. */
   local: boolean;
-  /** The value that was passed to `join` or `edit`, or the bound field in which the user typed. */
+  /** The value that was passed to `join` or `edit`, or the bound field or editor in which the user typed. */
   origin: unknown;
 }
 
@@ -81,6 +81,8 @@ export declare abstract class Editable extends UndoableText {
   /**
    * Makes several replacements as one change and returns the delta. They are ascending and do not overlap, and all places
    * are those of the text before the change. `undo` restores `selection`, and listeners get `origin`.
+   *
+   * A replacement may begin or end within a surrogate pair, as long as the result has only whole characters.
    */
   edit(
     changes: readonly { from: number; to?: number; insert?: string }[],

@@ -156,3 +156,20 @@ test("a change that has waited keeps what others inserted in its range", () => {
   const rebased = rebase([{ from: 2, to: 5, insert: "語" }], others);
   assert.equal(applied(applied("abcdefg", others), rebased), "XXb語Yg");
 });
+
+test("an edit within a surrogate pair is widened, if its result has whole characters", () => {
+  for (const [changes, expected] of [
+    [[{ from: 1, to: 2, insert: "\udc4c" }], "👌👎"],
+    [[{ from: 0, to: 1, insert: "\ud83c" }], "\u{1f04d}👎"],
+    [[{ from: 1, to: 3 }], "👎"],
+    [[{ from: 1, insert: "\udc4c\ud83d" }, { from: 3, to: 4, insert: "\udc4f!" }], "👌👍👏!"],
+    [[{ from: 0, to: 1, insert: "a" }, { from: 1, to: 2, insert: "b" }], "ab👎"],
+    [[{ from: 4, insert: "!" }], "👍👎!"],
+  ]) {
+    const [text, copy] = [new Text(), new Text()];
+    text.observe(({ delta }) => copy.join(delta));
+    text.insert(0, "👍👎");
+    text.edit(changes, { selection: { anchor: 1, head: 3 } });
+    assert.deepEqual([text.value, copy.value], [expected, expected]);
+  }
+});

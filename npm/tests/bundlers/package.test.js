@@ -13,7 +13,7 @@ test("the package has what it needs, and nothing else", () => {
   for (const name of ["README.md", "LICENSE-APACHE", "LICENSE-MIT", "package.json", "web.js", "text/web.js", "dist/index.js", "dist/index.d.ts"]) {
     assert.ok(files.includes(name), name);
   }
-  assert.deepEqual(files.filter((name) => !/^(cart|client|dist|example|lib|text)\/|^(README\.md|LICENSE-[A-Z]+|package\.json|web\.js)$/.test(name)), []);
+  assert.deepEqual(files.filter((name) => !/^(bindings|cart|client|dist|example|lib|text)\/|^(README\.md|LICENSE-[A-Z]+|package\.json|web\.js)$/.test(name)), []);
   assert.deepEqual(files.filter((name) => /test|\.tgz$|\.rs$|node_modules/.test(name)), []);
 });
 
