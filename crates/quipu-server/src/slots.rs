@@ -1,9 +1,13 @@
 //! The hash slot of a key, as in Redis Cluster, and ranges of slots.
 
 use std::ops::RangeInclusive;
+use std::sync::LazyLock;
 
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
+
+/// The number up to which every slot has a [tag](tag_for).
+const MAX_TAG: u32 = 110_000;
 
 /// One of the ranges of slots into which the keys of a cluster are divided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +55,27 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
 
 /// Returns the slot of a key. If the key has a part in braces, as in `{user:7}:cart`, only that part counts.
 pub fn slot(key: &[u8]) -> u16 {
-    let braced = || {
-        let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
-        let end = rest.iter().position(|byte| *byte == b'}')?;
-        (end > 0).then(|| &rest[..end])
-    };
-    checksum(braced().unwrap_or(key)) % SLOTS
+    checksum(hash_tag(key).unwrap_or(key)) % SLOTS
+}
+
+/// Returns the part of a key in braces, if that decides its slot.
+#[inline]
+pub(crate) fn hash_tag(key: &[u8]) -> Option<&[u8]> {
+    let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
+    let end = rest.iter().position(|byte| *byte == b'}')?;
+    (end > 0).then(|| &rest[..end])
+}
+
+/// Returns the smallest number whose digits are a hash tag for a slot. Names of stored keys depend on it.
+pub(crate) fn tag_for(slot: u16) -> u32 {
+    static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
+        let mut tags = vec![0; SLOTS.into()];
+        for number in (0..=MAX_TAG).rev() {
+            tags[usize::from(self::slot(number.to_string().as_bytes()))] = number;
+        }
+        tags
+    });
+    TAGS[usize::from(slot % SLOTS)]
 }
 
 /// Returns the CRC16 of the kind XMODEM.
@@ -98,6 +117,12 @@ mod tests {
         assert_eq!(slot(b"foo{{bar}}zap"), slot(b"{bar"));
         assert_eq!(slot(b"foo{bar}{zap}"), slot(b"bar"));
         assert_eq!(slot(b"foo{bar"), checksum(b"foo{bar") % SLOTS);
+    }
+
+    #[test]
+    fn every_slot_has_a_tag_that_never_changes() {
+        assert!((0..SLOTS).all(|number| slot(format!("a:{{{}}}", tag_for(number)).as_bytes()) == number));
+        assert_eq!([0, 12182, SLOTS - 1].map(tag_for), [3560, 43681, 39296]);
     }
 
     #[test]

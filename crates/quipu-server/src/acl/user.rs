@@ -67,6 +67,10 @@ impl User {
         self.is_on && self.needs_no_password
     }
 
+    pub(crate) const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
     pub(crate) const fn needs_no_password(&self) -> bool {
         self.needs_no_password
     }
@@ -101,7 +105,7 @@ impl User {
         is_replaced
     }
 
-    pub(super) fn is_unlimited(&self) -> bool {
+    pub(crate) fn is_unlimited(&self) -> bool {
         self.selectors.contains(&Selector::all())
     }
 

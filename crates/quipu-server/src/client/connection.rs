@@ -15,6 +15,7 @@ use super::admission::wait_for_room;
 use super::export;
 use super::fan_out::expected_range;
 use super::pipeline::{OUTPUT, Stop, execute};
+use super::proxy;
 use super::session::Session;
 use super::wait_for::WaitFor;
 use crate::net::framing::first_message;
@@ -52,6 +53,8 @@ enum ConnectionEnd {
     Left,
     /// The other end is a site that requests a link.
     Link(Vec<u8>),
+    /// The other end is a server with commands of its HTTP clients.
+    Proxy,
 }
 
 /// Serves one client until it disconnects.
@@ -89,6 +92,9 @@ pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Cli
             handshake::accept(ShardHandle::first(&server), reader, outgoing.into_socket(), transport, hello)
                 .await?;
         }
+        ConnectionEnd::Proxy => {
+            Box::pin(proxy::accept(server, reader, outgoing.into_socket(), &client.address)).await?;
+        }
     }
     Ok(())
 }
@@ -99,7 +105,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
     let mut input = Vec::with_capacity(INITIAL_INPUT);
     let first = async {
-        while input.len() < INITIAL_INPUT && first_message(&input).is_none() {
+        while input.len() < INITIAL_INPUT && first_message(&input).is_none() && input != proxy::GREETING {
             if reader.read_buf(&mut input).await? == 0 {
                 break;
             }
@@ -111,6 +117,9 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     if let Some(hello) = first_message(&input) {
         let transport = Transport::Socket(reader.session().copied());
         return handshake::accept(ShardHandle::first(&server), reader, writer, transport, hello).await;
+    }
+    if input == proxy::GREETING {
+        return Box::pin(proxy::accept(server, reader, writer, "proxy:0")).await;
     }
     writer.write_all(format!("-{error}\r\n").as_bytes()).await?;
     writer.close().await;
@@ -169,6 +178,9 @@ impl<'a> Connection<'a> {
             }
             if let Some(hello) = first_message(&self.input.bytes) {
                 return Ok(ConnectionEnd::Link(hello));
+            }
+            if self.input.bytes == proxy::GREETING {
+                return Ok(ConnectionEnd::Proxy);
             }
             match self.run_commands().await? {
                 Some(more) if more <= MAX_COMMAND => needed = more,

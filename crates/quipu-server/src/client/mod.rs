@@ -6,6 +6,8 @@
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes. `export.rs` makes RDB files.
 //!
+//! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
+//!
 //! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`,
 //! `registry`, `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
 
@@ -14,8 +16,10 @@ pub(crate) mod commands;
 pub(crate) mod connection;
 mod export;
 mod fan_out;
+pub(crate) mod in_memory;
 pub(crate) mod listen;
 mod pipeline;
+pub(crate) mod proxy;
 pub(crate) mod session;
 mod subscriptions;
 mod transaction;

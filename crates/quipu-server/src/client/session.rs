@@ -222,6 +222,10 @@ impl Session {
         self.show_state();
     }
 
+    pub(super) const fn reads_here(&self) -> bool {
+        self.reads_here
+    }
+
     /// Lets reading commands run at this site even if their keys have a home, or ends that.
     pub(crate) const fn set_reads_here(&mut self, reads_here: bool) {
         self.reads_here = reads_here;

@@ -3,11 +3,13 @@
 //! The name of a key decides its slot, and the slots are divided into ranges. Each has its own keyspace,
 //! sites, homes and WAL. A server holds some ranges, each as a shard, and redirects clients with other keys.
 //!
-//! `holders.rs` has the servers that hold each range, and `route.rs` the redirections.
+//! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
+//! the connections to them for HTTP clients, which are not redirected.
 //!
 //! Imports: `clock`, `config`, `net`, `pubsub`, `registry`, `slots`.
 
 mod holders;
+pub(crate) mod proxies;
 pub(crate) mod route;
 
 use std::collections::BTreeSet;
@@ -186,6 +188,11 @@ impl Ranges {
     }
 
     pub(crate) fn other_holder(&self, range: u16) -> Option<&Holder> {
-        self.map.holders(range).find(|holder| holder.address() != self.me.address())
+        self.other_holders(range).next()
+    }
+
+    /// Returns the other servers of a range, in the order in which clients should try them.
+    pub(crate) fn other_holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
+        self.map.holders(range).filter(|holder| holder.address() != self.me.address())
     }
 }

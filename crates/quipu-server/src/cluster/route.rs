@@ -37,15 +37,20 @@ impl Ranges {
             return Some(CROSS_SLOT.to_owned());
         }
         let range = self.range(0).of_slot(slot).number;
-        let is_here = holds(range);
-        if is_here && self.me.ranges.contains(&range) {
+        if self.serves(range, holds(range)) {
             return None;
         }
-        match self.other_holder(range).map(|holder| self.node(holder, client)) {
-            Some(Node { host, port, .. }) => Some(format!("MOVED {slot} {host}:{port}")),
-            None if is_here && self.releasing != Some(range) => None,
-            None => Some("CLUSTERDOWN Hash slot not served".to_owned()),
-        }
+        Some(match self.other_holder(range).map(|holder| self.node(holder, client)) {
+            Some(Node { host, port, .. }) => format!("MOVED {slot} {host}:{port}"),
+            None => "CLUSTERDOWN Hash slot not served".to_owned(),
+        })
+    }
+
+    /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.
+    #[inline]
+    pub(crate) fn serves(&self, range: u16, is_here: bool) -> bool {
+        let is_last_holder = || self.other_holder(range).is_none() && self.releasing != Some(range);
+        is_here && (self.me.ranges.contains(&range) || is_last_holder())
     }
 
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {

@@ -1,19 +1,18 @@
 //! A client without a socket. It runs the requests of one connection like the commands of any other client:
-//! replies wait for the WAL, and commands run at their homes.
+//! replies wait for the WAL, and commands run at their homes. Other servers run those of their ranges.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use quipu_store::Output;
 use tokio::sync::{mpsc, oneshot};
 
 use super::json::{Reply, conversion_size, read_replies};
-use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
-use crate::client::connection::Connection;
+use super::problem::{Problem, TOO_LARGE_FOR_JSON};
+use crate::client::in_memory;
+use crate::client::proxy::AnyRange;
 use crate::client::session::Session;
-use crate::net::resp::{Writer, encode};
-use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::net::resp::encode;
 use crate::registry::{Buffer, Client, Outgoing};
 use crate::server::{Server, ServerHandle};
 use crate::tasks::Boxed;
@@ -78,7 +77,7 @@ pub(super) struct HttpClient {
 impl HttpClient {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
         let session = Session::over_http(&server.borrow(), client);
-        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.client()));
+        let outgoing = in_memory::outgoing(client);
         Self { server, session, must_finish: Rc::default(), outgoing }
     }
 
@@ -120,19 +119,9 @@ impl HttpClient {
 
     /// Executes commands, and returns their replies once they need not wait for the WAL any more.
     pub(super) async fn run(&mut self, input: Vec<u8>) -> Vec<u8> {
-        // Errors are those of sockets.
-        let _ = Connection::new(&self.server, &mut self.session, &mut ReadEnd::Quiet, &self.outgoing, input)
-            .run_commands()
-            .await;
-        let _ = self.outgoing.finish().await;
-        let mut replies = self.outgoing.take_sent();
-        if self.session.out().is_full() {
-            // HTTP can report what RESP cannot, so the connection stays.
-            self.session.client().buffers.set_over_output_limit(false);
-            *self.session.out() = Writer::default();
-            self.session.out().is_resp3 = true;
-            replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
-        }
+        let Self { server, session, outgoing, .. } = self;
+        let mut replies = AnyRange { server, session, outgoing }.execute(input).await;
+
         let server = &mut *self.server.borrow_mut();
         let limit = self.session.client().reply_limit(server.global.config.max_memory);
         if conversion_size(&replies) > limit.saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION) {

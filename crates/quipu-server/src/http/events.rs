@@ -15,6 +15,7 @@ use super::caller::HttpClient;
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::Text;
 use super::permits::admit_requests;
+use super::prefixes::require_prefixes;
 use super::problem::Problem;
 use super::sources::random_name;
 use super::watch::{AnyEvent, OpenStream, Watch};
@@ -141,6 +142,8 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
     if !prefix.is_empty() {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
+        let prefixes = prefix.clone();
+        call.caller.perform(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes)).await?;
     }
     for key in key.iter().chain(state).filter(|_| !has_token) {
         call.run(&[b"TYPE", &key.0]).await?;

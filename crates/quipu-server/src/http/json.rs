@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::ser::{Serialize, Serializer};
 
+use crate::client::proxy::is_unavailable;
+
 /// The limit up to which JavaScript represents every integer.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
@@ -262,6 +264,11 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
 }
 
 impl Reply {
+    /// Returns true if the key's server cannot answer now. A stream is told when to read the key again.
+    pub(super) fn is_unavailable(&self) -> bool {
+        matches!(self, Self::Error(error) if is_unavailable(error.as_bytes()))
+    }
+
     /// Returns the reply as a number, if it is one.
     pub(super) fn number(&self) -> Option<Number> {
         match self {

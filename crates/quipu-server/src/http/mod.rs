@@ -8,10 +8,11 @@
 //! - `token.rs`: signed tokens. `permits.rs`: their commands and limits.
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints. `watch.rs`: a stream of events. `values.rs`: the event of a key.
-//! - `refusals.rs`: the errors that a retry of an outbox gets again.
+//! - `source_part.rs`: the transactions of an outbox. `refusals.rs`: the errors that its retry gets again.
+//! - `prefixes.rs`: the prefixes that a sharded server can watch.
 //!
-//! Imports: `acl`, `client`, `clock`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `status`,
-//! `tasks`.
+//! Imports: `acl`, `client`, `clock`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `slots`,
+//! `status`, `tasks`.
 
 mod caller;
 mod commands;
@@ -22,9 +23,11 @@ mod guard;
 mod json;
 mod openapi;
 mod permits;
+mod prefixes;
 mod presence;
 mod problem;
 mod refusals;
+mod source_part;
 mod sources;
 mod states;
 mod status;

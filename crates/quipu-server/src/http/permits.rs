@@ -7,6 +7,7 @@ use super::caller::HttpClient;
 use super::json::Reply;
 use super::problem::Problem;
 use super::token::{Grant, Right};
+use crate::client::proxy::is_unavailable;
 use crate::clock;
 use crate::server::Server;
 use crate::server::quotas::Account;
@@ -66,8 +67,10 @@ impl<'a> Permits<'a> {
         if effect == Effect::Adds {
             let earlier = self.added.iter().filter(|(other, _)| other == key).map(|(_, size)| size);
             size += earlier.sum::<usize>();
-            if let Reply::Integer(used) = caller.call(&[b"MEMORY", b"USAGE", key]).await {
-                size += usize::try_from(used).unwrap_or(0);
+            match caller.call(&[b"MEMORY", b"USAGE", key]).await {
+                Reply::Integer(used) => size += usize::try_from(used).unwrap_or(0),
+                Reply::Error(error) if is_unavailable(error.as_bytes()) => return Err(error),
+                _ => {}
             }
         }
         let limit = max_key_size(&caller.server.borrow());

@@ -7,6 +7,9 @@ use axum::response::IntoResponse;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::client::in_memory::TOO_LARGE;
+use crate::client::proxy::is_unavailable;
+
 /// An error.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub(super) struct Problem {
@@ -23,7 +26,6 @@ pub(super) struct Problem {
     code: Option<String>,
 }
 
-pub(super) const TOO_LARGE: &str = "ERR the reply is too large";
 pub(super) const TOO_LARGE_FOR_JSON: &str = "ERR the reply is too large for JSON: all commands were executed";
 
 const PASSWORD: &str =
@@ -69,7 +71,7 @@ const CURES: [(&str, u16, &str); 37] = [
     ("TIMEOUT", 504, "check whether the command ran, and retry if it did not"),
     ("CROSSSLOT", 409, "use one command for the keys of each home"),
     ("MOVED", 421, "ask the server that the error names, at its address for HTTP"),
-    ("CLUSTERDOWN", 503, "start a server that holds this range of keys"),
+    ("CLUSTERDOWN", 503, "try again, or start a server that holds this range of keys"),
     ("SOLDOUT", 409, "take fewer; nothing was sold"),
     ("UNREACHABLE", 503, "try again when the sites are linked; nothing was sold"),
     ("ERR this id was counted", 422, "use a new id for another event"),
@@ -114,6 +116,11 @@ impl Problem {
     /// True if an integer cannot be added, because the value has decimals or is no number.
     pub(super) fn is_about_integers(&self) -> bool {
         self.detail.contains("value is not an integer")
+    }
+
+    /// True if the key's server cannot answer now.
+    pub(super) fn is_temporary(&self) -> bool {
+        is_unavailable(self.detail.as_bytes())
     }
 
     /// Describes a missing key, field or member.

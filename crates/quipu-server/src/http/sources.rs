@@ -3,24 +3,26 @@
 //! A *source* numbers its commands, and its *position* is the number of the last one that has run. A batch is
 //! a transaction that begins with `QUIPU.FROM`, so the position changes together with the keys.
 //!
-//! The same transaction stores the [refusals](super::refusals) that are known by then. Since format 7, it also stores
-//! the [errors](BatchErrors) that only its execution shows. A second transaction adds these to the refusals, which
-//! is all that an older format has.
+//! A transaction cannot span hash slots. On a sharded server, a source therefore has a position in each slot, and
+//! a batch has a transaction for each.
+
+use std::collections::BTreeMap;
 
 use axum::http::{Method, StatusCode};
-use quipu_store::{BatchErrors, OUTBOX_LIFETIME, OUTBOX_PREFIX};
+use quipu_store::OUTBOX_PREFIX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::caller::HttpClient;
 use super::endpoint::{Endpoint, HttpCall, Json};
 use super::json::{Reply, Text, read_replies};
 use super::permits::{Effect, Permits, admit_requests, effect_of};
 use super::problem::Problem;
-use super::refusals::Refusals;
+use super::source_part::{Fate, SourcePart};
 use super::token::Grant;
-use crate::net::resp::encode;
+use crate::client::proxy::is_unavailable;
+use crate::server::Server;
+use crate::slots::{slot, tag_for};
 
 const MAX_COMMANDS: usize = 100;
 
@@ -50,9 +52,9 @@ pub(super) fn key_of(source: &str) -> String {
     format!("{OUTBOX_PREFIX}{source}")
 }
 
-/// Returns the position in the value of a source's key. An unknown source is at 0.
-pub(super) fn position_in(value: Reply) -> u64 {
-    value.text().and_then(|text| str::from_utf8(&text.0).ok()?.parse().ok()).unwrap_or(0)
+/// Returns the end of a source's key for the commands on `key`. On a sharded server, it selects the key's slot.
+pub(super) fn suffix_beside(server: &Server, key: &[u8]) -> String {
+    if server.ranges.is_some() { format!(":{{{}}}", tag_for(slot(key))) } else { String::new() }
 }
 
 /// Consecutive commands of a source.
@@ -71,26 +73,6 @@ struct BatchResults {
     /// The number of the source's last command that has run or was refused.
     position: u64,
     results: Vec<Fate>,
-}
-
-/// The outcome of one command of a batch.
-#[derive(Clone, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-enum Fate {
-    Result(#[schemars(with = "Value")] Reply),
-    /// The command was refused, and will never run.
-    Error(String),
-    /// An earlier request has run this command.
-    Repeated(bool),
-}
-
-/// The outcome of one transaction of a batch.
-enum BatchAttempt {
-    Ran,
-    /// The source is elsewhere, or a command was refused when it was queued.
-    NotRun,
-    /// Nothing has run, because the user may not store refusals.
-    MayNotStore,
 }
 
 async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>, Problem> {
@@ -133,7 +115,9 @@ impl SourceBatch {
                 (_, None) => Ok(()),
             };
             match checked {
-                Err(error) if error.starts_with("RATELIMIT") => return Err(Problem::of_reply(&error)),
+                Err(error) if error.starts_with("RATELIMIT") || is_unavailable(error.as_bytes()) => {
+                    return Err(Problem::of_reply(&error));
+                }
                 checked => refusals.push(checked.err().map(Fate::Error)),
             }
         }
@@ -145,133 +129,71 @@ impl SourceBatch {
         &self,
         caller: &mut HttpClient,
         source: &[u8],
-        mut fates: Vec<Option<Fate>>,
+        fates: Vec<Option<Fate>>,
     ) -> Result<BatchResults, Problem> {
         caller.must_finish.set(true);
-        let last = self.first - 1 + self.commands.len() as u64;
-        // Most batches follow the previous one, which saves a round trip to the source's home.
-        let mut position = self.first - 1;
-        let mut may_store = true;
+        let mut parts = self.divide(&caller.server.borrow(), source, fates);
 
-        for _ in 0..ATTEMPTS {
-            let known = self.refusals(&fates);
-            let store = (may_store && !known.is_empty()).then(|| store_command(source, &known));
-            match self.try_after(caller, source, [position, last], store, &mut fates).await? {
-                BatchAttempt::Ran => {
-                    position = last;
-                    store_late(caller, source, &known, &self.refusals(&fates)).await;
-                }
-                BatchAttempt::NotRun => position = self.recall(caller, source, &mut fates).await?,
-                BatchAttempt::MayNotStore => may_store = false,
-            }
-            if position >= last {
-                return Ok(BatchResults { position, results: fates.into_iter().flatten().collect() });
+        if caller.server.borrow().ranges.is_some() {
+            // The previous command of a slot can have any number.
+            exchange(caller, &mut parts, SourcePart::position_request, SourcePart::note_position).await;
+        }
+        for attempt in 0..=ATTEMPTS {
+            exchange(caller, &mut parts, SourcePart::recall_request, SourcePart::note_recall).await;
+            if attempt < ATTEMPTS {
+                exchange(caller, &mut parts, SourcePart::transaction, SourcePart::note_transaction).await;
+                exchange(caller, &mut parts, SourcePart::late_refusals, SourcePart::note_stored).await;
             }
         }
-        Err(Problem::of_reply("UNBLOCKED other requests keep moving this source"))
+
+        let (mut position, mut fates) = (0, BTreeMap::new());
+        for part in parts {
+            position = position.max(part.finish(&mut fates)?);
+        }
+        Ok(BatchResults { position, results: fates.into_values().collect() })
     }
 
-    /// Returns the source's position, and gives the commands up to it the fates that they had.
-    async fn recall(
-        &self,
-        caller: &mut HttpClient,
-        source: &[u8],
-        fates: &mut [Option<Fate>],
-    ) -> Result<u64, Problem> {
-        // The reply of the home arrives after everything that it knew, so the other reads are not stale.
-        let get = |key: Vec<u8>| encode(&[&b"GET"[..], &key]);
-        let reads = [
-            encode(&[b"QUIPU.FROM", source]),
-            get(Refusals::key_of(source)),
-            get(BatchErrors::key_of(source)),
-        ];
-        let [position, refusals, errors] = caller.call_all(reads).await?;
-        let (position, mut refusals, errors) =
-            (position_in(position), Refusals::decode(refusals), errors.text());
-
-        for (number, fate) in (self.first..=position).zip(fates) {
-            let failure = || Some(BatchErrors::find(&errors.as_ref()?.0, number)?.to_owned());
-            *fate = Some(refusals.take(number).or_else(failure).map_or(Fate::Repeated(true), Fate::Error));
-        }
-        Ok(position)
-    }
-
-    fn refusals(&self, fates: &[Option<Fate>]) -> Refusals {
-        Refusals::new((self.first..).zip(fates).filter_map(|(number, fate)| match fate {
-            Some(Fate::Error(error)) => Some((number, error.as_str())),
-            _ => None,
-        }))
-    }
-
-    /// Runs the commands without a fate and the command `store`, and moves the source from `position` to `last`.
-    async fn try_after(
-        &self,
-        caller: &mut HttpClient,
-        source: &[u8],
-        [position, last]: [u64; 2],
-        store: Option<Vec<u8>>,
-        fates: &mut [Option<Fate>],
-    ) -> Result<BatchAttempt, Problem> {
-        let [position, last] = [position, last].map(|number| number.to_string());
-        let mut input = encode(&["MULTI"]);
-        input.extend(encode(&[b"QUIPU.FROM", source, last.as_bytes(), b"AFTER", position.as_bytes()]));
-        let renew = encode(&[b"EXPIRE", source, OUTBOX_LIFETIME]);
-        input.extend(&renew);
-        let (has_store, head) = (store.is_some(), 3 + usize::from(store.is_some()));
-        input.extend(store.unwrap_or_default());
-
-        // The place of a command in the transaction tells its number, so a refused one leaves a placeholder.
-        let mut open = Vec::new();
-        for (command, fate) in self.commands.iter().zip(fates).skip_while(|(_, fate)| fate.is_some()) {
-            input.extend(if fate.is_none() { encode(command) } else { renew.clone() });
-            open.push(fate);
-        }
-        input.extend(encode(&["EXEC"]));
-
-        let mut replies = read_replies(&caller.run(input).await);
-        let executed = replies.pop();
-        let mut is_refused = false;
-        for (at, reply) in replies.into_iter().enumerate() {
-            let Reply::Error(error) = reply else { continue };
-            let is_final = error.starts_with("ERR") || error.starts_with("NOPERM");
-            if is_final && has_store && at == head - 1 {
-                return Ok(BatchAttempt::MayNotStore);
-            }
-            let fate = at.checked_sub(head).and_then(|at| open.get_mut(at)).filter(|_| is_final);
-            let fate = fate.ok_or_else(|| Problem::of_reply(&error))?;
-            **fate = Some(Fate::Error(error));
-            is_refused = true;
-        }
-        let results = match executed {
-            Some(Reply::List(results)) => results,
-            Some(Reply::Error(error)) if !is_refused => return Err(Problem::of_reply(&error)),
-            _ => return Ok(BatchAttempt::NotRun),
-        };
-        for (fate, result) in
-            open.into_iter().zip(results.into_iter().skip(head - 1)).filter(|(fate, _)| fate.is_none())
-        {
-            *fate = Some(if let Reply::Error(error) = result {
-                Fate::Error(error)
-            } else {
-                Fate::Result(result)
+    /// Divides the commands by the keys that hold their positions. The parts of one range are neighbours.
+    fn divide(&self, server: &Server, source: &[u8], fates: Vec<Option<Fate>>) -> Vec<SourcePart<'_>> {
+        let mut parts = BTreeMap::new();
+        for ((number, args), fate) in (self.first..).zip(&self.commands).zip(fates) {
+            // A command without a key is refused, and any slot can remember that.
+            let key = args.get(1).map_or(&[][..], Text::as_ref);
+            let part = parts.entry(server.ranges.is_some().then(|| slot(key))).or_insert_with(|| {
+                // Most batches follow the previous one, which saves a round trip to the source's home.
+                SourcePart::new([source, suffix_beside(server, key).as_bytes()].concat(), self.first - 1)
             });
+            part.push(number, args, fate);
         }
-        Ok(BatchAttempt::Ran)
+        parts.into_values().collect()
     }
 }
 
-/// Returns the command that stores the refusals of a source.
-fn store_command(source: &[u8], refusals: &Refusals) -> Vec<u8> {
-    encode(&[&b"SET"[..], &Refusals::key_of(source), &refusals.encode(), b"EX", OUTBOX_LIFETIME])
-}
+/// Sends the `request` of each part that has one, all as one pipeline, and lets each part `note` its replies.
+async fn exchange<'a>(
+    caller: &mut HttpClient,
+    parts: &mut [SourcePart<'a>],
+    request: fn(&SourcePart<'a>) -> Vec<Vec<u8>>,
+    note: fn(&mut SourcePart<'a>, Vec<Reply>) -> Result<(), Problem>,
+) {
+    let requests: Vec<_> = parts.iter().map(request).collect();
+    let input = requests.concat().concat();
+    if input.is_empty() {
+        return;
+    }
 
-/// Stores the refusals of a batch that has run, unless its transaction has stored them all.
-async fn store_late(caller: &mut HttpClient, source: &[u8], stored: &Refusals, all: &Refusals) {
-    if all != stored {
-        // Reading the position takes the transaction to the home. If it fails, the response still has the errors.
-        let position = encode(&[b"QUIPU.FROM", source]);
-        caller
-            .run([encode(&["MULTI"]), position, store_command(source, all), encode(&["EXEC"])].concat())
-            .await;
+    let mut replies = read_replies(&caller.run(input).await).into_iter();
+    // Replies are missing after an error that ends the pipeline.
+    let mut end = Reply::Error("TIMEOUT the connection was closed".to_owned());
+    if let Some(error @ Reply::Error(_)) = replies.as_slice().last() {
+        end = error.clone();
+    }
+
+    for (part, request) in parts.iter_mut().zip(requests).filter(|(_, request)| !request.is_empty()) {
+        let own = request.iter().map(|_| replies.next().unwrap_or_else(|| end.clone())).collect();
+        // The other parts go on, because their ranges may work.
+        if let Err(problem) = note(part, own) {
+            part.fail(problem);
+        }
     }
 }

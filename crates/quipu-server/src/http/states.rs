@@ -111,10 +111,14 @@ impl Offer {
         };
         exchanged.generation = current.text().and_then(|text| String::from_utf8(text.0).ok());
         if let Some(since) = since {
-            exchanged.version = Base64::of(caller.call(&[COMMAND, b"VERSION", key]).await);
+            let [version] = caller.call_all([encode(&[COMMAND, b"VERSION", key])]).await?;
+            exchanged.version = Base64::of(version);
             if exchanged.delta.is_none() && exchanged.version.is_some() {
                 // The key is new.
-                exchanged.delta = caller.call_all([since]).await.ok().and_then(|[delta]| Base64::of(delta));
+                exchanged.delta = match caller.call_all([since]).await {
+                    Err(problem) if problem.is_temporary() => return Err(problem),
+                    replies => replies.ok().and_then(|[delta]| Base64::of(delta)),
+                };
             }
         }
         Ok(exchanged)
@@ -136,12 +140,21 @@ pub(super) enum StateNews {
 /// Returns what a reader at a cursor must be told about a state, and advances the cursor.
 pub(super) async fn news(caller: &mut HttpClient, key: &[u8], cursor: &mut Vec<u8>) -> Option<StateNews> {
     let mut parts = match caller.call(&[COMMAND, b"CHANGES", key, cursor]).await {
+        reply if reply.is_unavailable() => return None,
         Reply::Error(error) => return Some(StateNews::Error(error)),
         reply => reply.parts().into_iter(),
     };
     *cursor = parts.next().and_then(Reply::text).unwrap_or_default().0;
     match parts.next().and_then(Base64::of) {
         Some(delta) => (!delta.0.is_empty()).then_some(StateNews::Delta(delta)),
-        None => Some(StateNews::Version(Base64::of(caller.call(&[COMMAND, b"VERSION", key]).await))),
+        None => {
+            let version = caller.call(&[COMMAND, b"VERSION", key]).await;
+            if version.is_unavailable() {
+                // Without a cursor, the next read sends the version.
+                cursor.clear();
+                return None;
+            }
+            Some(StateNews::Version(Base64::of(version)))
+        }
     }
 }

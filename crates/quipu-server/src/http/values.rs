@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::caller::HttpClient;
 use super::data_types::entries;
 use super::json::{Object, Reply, Text, read_replies};
-use super::sources::{key_of, position_in};
+use super::source_part::position_in;
+use super::sources::{key_of, suffix_beside};
 use super::states::value_of;
 use crate::net::resp::encode;
 
@@ -37,23 +38,32 @@ pub(super) enum Reading {
     Complete(Event),
     /// A source has moved during the read, so the value may or may not include its commands.
     Torn,
-    /// The user may not read the key.
+    /// The user may not read the key, or its server is unavailable. An invalidation tells when that is back.
     Denied,
 }
 
 /// Reads a key between two reads of the sources. A batch changes its source and its keys atomically, so the
-/// value matches the positions if both reads agree. Unlike a transaction, this works across shards.
+/// value matches the positions if both reads agree. On a sharded server, they are those in the key's slot.
 pub(super) async fn read_key(caller: &mut HttpClient, key: &[u8], sources: &[String]) -> Reading {
-    let positions: Vec<u8> = sources.iter().flat_map(|source| encode(&["GET", &key_of(source)])).collect();
+    let suffix = suffix_beside(&caller.server.borrow(), key);
+    let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
+    let positions: Vec<u8> = sources.iter().flat_map(get).collect();
+
     let mut before = read_replies(&caller.run([&positions[..], &encode(&[b"TYPE", key])].concat()).await);
     let Some(r#type) = before.pop().and_then(Reply::text) else { return Reading::Denied };
     let command = reader(&r#type.0, key);
     let mut after =
         read_replies(&caller.run([command.as_deref().unwrap_or_default(), &positions].concat()).await);
     let reply = if command.is_some() && !after.is_empty() { after.remove(0) } else { Reply::Null };
-    if before != after && !sources.is_empty() && !matches!(reply, Reply::Error(_)) {
+
+    if reply.is_unavailable() {
+        return Reading::Denied;
+    }
+    let is_torn = before != after && !sources.is_empty() && !matches!(reply, Reply::Error(_));
+    if is_torn || before.iter().any(Reply::is_unavailable) {
         return Reading::Torn;
     }
+
     let (value, truncated) = value_in(&r#type.0, reply);
     let names = sources.iter().map(|source| Text(source.clone().into_bytes()));
     let sources =

@@ -114,6 +114,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     for (kind, name, _) in server.global.broker.subscribers() {
         shard.site.audience_mut().note(kind, name, true);
     }
+    server.global.tracking.configure(&mut shard.site.store);
     server.shards.add(shard);
     // The new shard needs the rules for scripts.
     server.read_users();

@@ -5,9 +5,11 @@
 //! - `remote.rs`: the blocking client of a Redis-compatible server.
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
+//! - `frame_queue.rs`: the messages of many tasks over one connection.
 //!
 //! Imports: `config`, `tasks`.
 
+pub(crate) mod frame_queue;
 pub(crate) mod framing;
 pub(crate) mod limits;
 pub(crate) mod pem;

@@ -105,6 +105,11 @@ impl Client {
         Self { is_own: true, ..Self::over_unix_socket("replicaof", user, now) }
     }
 
+    /// Describes a client for which the server at `address` sends commands.
+    pub(crate) fn of_proxy(address: &str, user: &str, now: u64) -> Self {
+        Self { address: address.to_owned(), ..Self::over_unix_socket("proxy", user, now) }
+    }
+
     pub(crate) const fn is_own(&self) -> bool {
         self.is_own
     }

@@ -77,14 +77,19 @@ impl Clients {
     }
 
     /// Registers a client. Returns the error reply if there are too many.
-    pub(crate) fn admit(&mut self, config: &Config, mut client: Client) -> Result<Rc<Client>, &'static str> {
+    pub(crate) fn admit(&mut self, config: &Config, client: Client) -> Result<Rc<Client>, &'static str> {
         self.counts.received += 1;
         self.check_room(config, &client).inspect_err(|_| self.counts.rejected += 1)?;
+        Ok(self.add(client))
+    }
+
+    /// Registers a client that another server has admitted.
+    pub(crate) fn add(&mut self, mut client: Client) -> Rc<Client> {
         self.last_id += 1;
         client.id = self.last_id;
         client.buffers = Buffers::new(&self.budget);
         self.logger.log(Level::Verbose, format!("client {} connected from {}", client.id, client.address));
-        Ok(Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client))))
+        Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
     }
 
     fn check_room(&self, config: &Config, new: &Client) -> Result<(), &'static str> {

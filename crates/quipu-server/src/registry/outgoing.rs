@@ -22,7 +22,7 @@ const KEPT_CAPACITY: usize = 16 << 10;
 const SHRINK_THRESHOLD: usize = 2 << 20;
 
 /// The maximum size of the replies to one HTTP request. Their conversion to JSON takes several times as much.
-const MAX_IN_MEMORY: usize = 256 << 20;
+pub(crate) const MAX_IN_MEMORY: usize = 256 << 20;
 
 /// The sending half of a client's connection.
 pub(crate) struct Outgoing {

@@ -29,6 +29,7 @@ use tokio::sync::{Notify, mpsc};
 use crate::acl::{Acl, Catalog, DEFAULT};
 use crate::clock;
 use crate::cluster::Ranges;
+use crate::cluster::proxies::Proxies;
 use crate::config::Tunables;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::{Counters, HttpCounters};
@@ -56,6 +57,7 @@ pub(crate) struct Server {
     pub(crate) tunables: Tunables,
     /// The servers over which the keys are sharded, if they are.
     pub(crate) ranges: Option<Ranges>,
+    pub(crate) proxies: Proxies,
     pub(crate) acl: Acl,
     pub(crate) certificates: Certificates,
     pub(crate) monitors: Monitors,
@@ -102,6 +104,7 @@ impl Server {
             global,
             tunables: Tunables::default(),
             ranges,
+            proxies: Proxies::default(),
             acl: Acl::new(catalog),
             certificates,
             monitors: Monitors::default(),

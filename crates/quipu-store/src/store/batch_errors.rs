@@ -33,8 +33,9 @@ impl BatchErrors {
     /// Begins with the call of `QUIPU.FROM` in a transaction. Returns `None` unless its source is an outbox.
     pub fn begin(store: &Store, call: &[&[u8]]) -> Option<Self> {
         let [_, source, last, ..] = call else { return None };
-        if !source.starts_with(OUTBOX_PREFIX.as_bytes()) || store.format() < BATCH_ERRORS || store.is_range()
-        {
+        // Only a hash tag keeps the key of the errors in the source's range.
+        let is_elsewhere = store.is_range() && !has_numeric_tag(source);
+        if !source.starts_with(OUTBOX_PREFIX.as_bytes()) || store.format() < BATCH_ERRORS || is_elsewhere {
             return None;
         }
 
@@ -64,4 +65,10 @@ impl BatchErrors {
         let prefix = format!("{number} ");
         str::from_utf8(value).ok()?.lines().find_map(|line| line.strip_prefix(&prefix))
     }
+}
+
+/// Returns true if a key has a hash tag that begins with a digit, as the sources of a sharded server do.
+fn has_numeric_tag(key: &[u8]) -> bool {
+    let tag = key.splitn(2, |byte| *byte == b'{').nth(1);
+    matches!(tag, Some([b'0'..=b'9', rest @ ..]) if rest.contains(&b'}'))
 }

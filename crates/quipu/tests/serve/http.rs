@@ -64,7 +64,11 @@ pub(crate) struct Events(BufReader<TcpStream>);
 
 impl Events {
     pub(crate) fn open(site: &Site, query: &str) -> Self {
-        Self(open(site.http_port("openapi.json"), &format!("GET /v1/events?{query}"), "", ""))
+        Self::at(site.http_port("openapi.json"), query)
+    }
+
+    pub(crate) fn at(port: u16, query: &str) -> Self {
+        Self(open(port, &format!("GET /v1/events?{query}"), "", ""))
     }
 
     pub(crate) fn next(&mut self) -> Value {

@@ -53,6 +53,7 @@ mod repair;
 mod scripts;
 mod sentinel;
 mod settings;
+mod sharded_http;
 mod shared_log;
 mod sites;
 mod slow_link;

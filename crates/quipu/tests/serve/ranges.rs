@@ -22,9 +22,18 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn start(options: &str) -> Self {
-        let (dir, port) = (TempDir::new(), free_ports());
+        Self::start_at(free_ports(), options)
+    }
+
+    pub(crate) fn start_at(port: u16, options: &str) -> Self {
+        let dir = TempDir::new();
         let child = launch(&dir, port, options);
         Self { child, port, dir, options: options.to_owned() }
+    }
+
+    /// Returns the id of the process that starts the others.
+    pub(crate) fn supervisor(&self) -> u32 {
+        self.child.id()
     }
 
     /// Starts a machine with some of three ranges.
@@ -250,7 +259,7 @@ fn count_while(known: u16, moves: impl FnOnce()) {
 }
 
 /// Runs `quipu move`. Fails with its message.
-fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
+pub(crate) fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
     let moved = Command::new(program())
         .args(["move", &range.to_string(), "--server", &format!("127.0.0.1:{from}")])
         .args(["--to", &format!("127.0.0.1:{to}")])

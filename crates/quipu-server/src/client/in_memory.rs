@@ -1,0 +1,61 @@
+//! Commands of a client without a socket. As for any other, replies wait for the WAL, and commands run at their
+//! homes.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use quipu_store::Output;
+
+use super::connection::Connection;
+use super::session::Session;
+use crate::net::resp::Writer;
+use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::registry::{Client, Outgoing};
+use crate::server::ServerHandle;
+
+pub(crate) const TOO_LARGE: &str = "ERR the reply is too large";
+
+/// The encoded replies to some commands.
+pub(crate) struct EncodedReplies {
+    pub(crate) bytes: Vec<u8>,
+    /// True if no later command may run, as after `QUIT` or a reply that is too large.
+    pub(crate) is_last: bool,
+}
+
+impl EncodedReplies {
+    /// Replaces the replies with an error if they have more than `max` bytes.
+    pub(super) fn within(self, max: usize) -> Self {
+        if self.bytes.len() <= max { self } else { Self { bytes: too_large(), is_last: true } }
+    }
+}
+
+fn too_large() -> Vec<u8> {
+    format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes()
+}
+
+/// Returns the place at which the replies for [`execute`] wait.
+pub(crate) fn outgoing(client: &Rc<Client>) -> Rc<Outgoing> {
+    Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), client))
+}
+
+/// Executes commands at this server, and returns their replies once they need not wait for the WAL any more.
+pub(super) async fn execute(
+    server: &ServerHandle,
+    session: &mut Session,
+    outgoing: &Rc<Outgoing>,
+    input: Vec<u8>,
+) -> EncodedReplies {
+    // Errors are those of sockets.
+    let end = Connection::new(server, session, &mut ReadEnd::Quiet, outgoing, input).run_commands().await;
+    let _ = outgoing.finish().await;
+
+    let mut bytes = outgoing.take_sent();
+    if session.out().is_full() {
+        // HTTP can report what RESP cannot, so the connection stays.
+        session.client().buffers.set_over_output_limit(false);
+        *session.out() = Writer::default();
+        session.out().is_resp3 = true;
+        bytes.extend(too_large());
+    }
+    EncodedReplies { bytes, is_last: !matches!(end, Ok(Some(_))) }
+}

@@ -1,0 +1,150 @@
+//! A client's input, divided into the parts that one server must run, and the replies to each part.
+
+use quipu_store::{CommandSpec, flag};
+
+use crate::acl::{Renames, Renaming};
+use crate::client::commands;
+use crate::net::resp::{Request, parse};
+use crate::slots::{Range, slot};
+
+/// A command, or a whole transaction.
+pub(super) struct InputUnit<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) calls: Vec<ParsedCall<'a>>,
+    /// The range of the first key. `None` if this server answers in any case.
+    pub(super) range: Option<u16>,
+}
+
+/// A command with its name. The specification of an unknown or incomplete one is `None`.
+pub(super) struct ParsedCall<'a> {
+    pub(super) spec: Option<&'static CommandSpec>,
+    pub(super) args: Vec<&'a [u8]>,
+}
+
+/// Divides an input. Returns `None` if it must stay at this server as a whole.
+pub(super) fn divide<'a>(
+    mut input: &'a [u8],
+    ranges: Range,
+    renames: &Renames,
+) -> Option<Vec<InputUnit<'a>>> {
+    let mut units = Vec::new();
+    while !input.is_empty() {
+        let (mut calls, mut length, mut is_open) = (Vec::new(), 0, false);
+        while calls.is_empty() || is_open {
+            let Request::Command(args, size) = parse(&input[length..], true) else { return None };
+            let call = ParsedCall::new(args.into_vec(), renames);
+            match call.name() {
+                // The holder would run the transaction without its condition.
+                "watch" => return None,
+                "multi" => is_open = true,
+                "exec" | "discard" => is_open = false,
+                _ => {}
+            }
+            calls.push(call);
+            length += size;
+        }
+
+        // A request to a holder cannot be withdrawn, so a pop would outlast its client.
+        let waits = matches!(&calls[..], [ParsedCall { spec: Some(spec), args }] if spec.waits(&args[1..]));
+        let key = calls.iter().flat_map(ParsedCall::keys).next().filter(|_| !waits);
+        let range = key.map(|key| ranges.of_slot(slot(key)).number);
+        units.push(InputUnit { bytes: &input[..length], calls, range });
+        input = &input[length..];
+    }
+    Some(units)
+}
+
+impl<'a> InputUnit<'a> {
+    pub(super) fn has_script(&self) -> bool {
+        self.calls.iter().any(|call| call.spec.is_some_and(CommandSpec::is_script))
+    }
+
+    /// Returns the keys that `CLIENT TRACKING` would track.
+    pub(super) fn read_keys(&self) -> impl Iterator<Item = &'a [u8]> {
+        self.calls.iter().filter(|call| call.spec.is_some_and(|spec| !spec.writes)).flat_map(ParsedCall::keys)
+    }
+
+    /// Takes the unit's replies from the beginning of `replies`, or what there is of them.
+    pub(super) fn take_replies<'b>(&self, replies: &mut &'b [u8]) -> Vec<&'b [u8]> {
+        let mut taken = Vec::new();
+        while taken.len() < self.calls.len() && !replies.is_empty() {
+            let (reply, rest) = replies.split_at(reply_length(replies).unwrap_or(replies.len()));
+            // A push message is no reply.
+            taken.extend(Some(reply).filter(|reply| !reply.starts_with(b">")));
+            *replies = rest;
+        }
+        taken
+    }
+}
+
+impl<'a> ParsedCall<'a> {
+    fn new(args: Vec<&'a [u8]>, renames: &Renames) -> Self {
+        let spec = args.split_first().and_then(|(name, rest)| match renames.of(name) {
+            Renaming::Unchanged => commands::find(&args),
+            Renaming::To(usual) => commands::find(&[&[usual.as_bytes()], rest].concat()),
+            Renaming::Removed => None,
+        });
+        Self { spec: spec.filter(|spec| spec.takes(args.len())), args }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        self.spec.map_or("", |spec| spec.name)
+    }
+
+    fn keys(&self) -> Vec<&'a [u8]> {
+        // The argument of a move is a prefix of keys in all ranges.
+        let spec = self.spec.filter(|spec| !spec.has(flag::MOVES_HOME));
+        spec.map(|spec| spec.keys_of(&self.args)).unwrap_or_default()
+    }
+}
+
+/// Returns the length of the first reply, if it is complete.
+fn reply_length(bytes: &[u8]) -> Option<usize> {
+    let (mut at, mut missing) = (0, 1_usize);
+    while missing > 0 {
+        let line = bytes.get(at..)?;
+        let end = line.iter().position(|byte| *byte == b'\r')?;
+        let (mark, content) = line[..end].split_first()?;
+        let count = str::from_utf8(content).ok().and_then(|digits| digits.parse::<u32>().ok());
+
+        at += end + 2;
+        missing -= 1;
+        match (mark, count.map(|count| count as usize)) {
+            (b'$' | b'=', Some(length)) => at += length + 2,
+            (b'*' | b'~' | b'>', Some(count)) => missing += count,
+            (b'%', Some(pairs)) => missing += 2 * pairs,
+            _ => {}
+        }
+    }
+    (at <= bytes.len()).then_some(at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::net::resp::encode;
+
+    /// Returns the number of commands and the range of each unit. `bar` is in range 0 of 2, and `foo` in range 1.
+    fn units(lines: &str) -> Option<Vec<(usize, Option<u16>)>> {
+        let input: Vec<u8> =
+            lines.split(", ").flat_map(|line| encode(&line.split(' ').collect::<Vec<_>>())).collect();
+        let units = divide(&input, Range { number: 0, count: 2 }, &Renames::default())?;
+        Some(units.iter().map(|unit| (unit.calls.len(), unit.range)).collect())
+    }
+
+    #[test]
+    fn a_transaction_stays_together() {
+        let expected = [(1, Some(0)), (4, Some(1)), (1, None), (1, None), (1, None)];
+        assert_eq!(units("GET bar, MULTI, PING, INCR foo, EXEC, PING, GET, BLPOP foo 0").unwrap(), expected);
+        assert_eq!(units("WATCH foo, MULTI, INCR foo, EXEC"), None);
+        assert_eq!(units("GET foo, MULTI, INCR foo"), None);
+    }
+
+    #[test]
+    fn replies_end_where_the_next_begins() {
+        for reply in ["+OK\r\n", ":12\r\n", "$-1\r\n", "$3\r\n\r\n-\r\n", "*2\r\n%1\r\n_\r\n,1\r\n*0\r\n"] {
+            assert_eq!(reply_length(format!("{reply}+next\r\n").as_bytes()), Some(reply.len()), "{reply}");
+            assert_eq!(reply_length(&reply.as_bytes()[..reply.len() - 1]), None, "{reply}");
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! The proxy's end of the connection to a holder, and the choice of that holder.
+
+use std::convert::Infallible;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::io::BufReader;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, greet};
+use crate::cluster::proxies::{KeyReaders, ProxyLink, ProxyOutcome};
+use crate::net::frame_queue::receive_queued;
+use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::replication::handshake;
+use crate::server::{Server, ServerHandle};
+use crate::tasks::spawn;
+
+/// The time between two attempts to connect, and between two looks at an unavailable range.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The number of unsent bytes from which a link takes no more requests.
+const MAX_UNSENT: usize = 64 << 20;
+
+/// The server that runs the commands of a range.
+pub(super) enum RangeServer {
+    This,
+    Other(Rc<ProxyLink>),
+    /// No holder is known, or none can be reached.
+    Unavailable,
+}
+
+/// Returns the server for a range: the one that `MOVED` would name, or the next one if that is down.
+pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
+    let Server { ranges, shards, proxies, .. } = &mut *handle.borrow_mut();
+    let Some(ranges) = ranges.as_ref().filter(|ranges| !ranges.serves(range, shards.holds(range))) else {
+        return RangeServer::This;
+    };
+
+    for holder in ranges.other_holders(range) {
+        let link = proxies.links.entry(holder.address()).or_insert_with(|| {
+            let link = Rc::default();
+            spawn(maintain(Rc::clone(handle), holder.address(), Rc::clone(&link)));
+            link
+        });
+        if !link.is_down.get() {
+            return RangeServer::Other(Rc::clone(link));
+        }
+    }
+    RangeServer::Unavailable
+}
+
+/// Sends the request of a client, and waits for its outcome. The client gets the invalidations that it asks for.
+pub(super) async fn request(
+    server: &ServerHandle,
+    link: &ProxyLink,
+    client: u64,
+    mut request: ProxyRequest,
+) -> ProxyOutcome {
+    link.last_request.update(|number| number + 1);
+    let number = link.last_request.get();
+    request.number = number;
+    if link.queue.size() >= MAX_UNSENT
+        || request.commands.len() > MAX_MESSAGE / 2
+        || link.queue.push(&request).is_err()
+    {
+        return ProxyOutcome::NotRun;
+    }
+
+    // The invalidation can arrive before the replies.
+    for key in &request.tracked {
+        link.readers.borrow_mut().add(key, client, &server.borrow().global.clients);
+    }
+    drop(request);
+
+    let (sender, outcome) = oneshot::channel();
+    link.pending.borrow_mut().insert(number, sender);
+    let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
+    timeout(limit, outcome).await.ok().and_then(Result::ok).unwrap_or(ProxyOutcome::Unknown)
+}
+
+/// Invalidates keys that a client could not read, once their range has a server again.
+pub(super) fn invalidate_later(handle: &ServerHandle, range: u16, keys: &[&[u8]], client: u64) {
+    let Server { proxies, global, .. } = &mut *handle.borrow_mut();
+    let readers = proxies.stranded.entry(range).or_insert_with(|| {
+        spawn(wait_for_server(Rc::clone(handle), range));
+        KeyReaders::default()
+    });
+    keys.iter().for_each(|key| readers.add(key, client, &global.clients));
+}
+
+async fn wait_for_server(handle: ServerHandle, range: u16) {
+    sleep(RETRY_INTERVAL).await;
+    while matches!(server_of(&handle, range), RangeServer::Unavailable) {
+        sleep(RETRY_INTERVAL).await;
+    }
+
+    let Server { proxies, global, .. } = &mut *handle.borrow_mut();
+    proxies.stranded.remove(&range).unwrap_or_default().invalidate_all(&global.clients);
+}
+
+/// Keeps a link connected until its server has left the cluster.
+async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
+    let place = format!("{address} for HTTP clients");
+    while server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&address)) {
+        let connected = connect(&server, &address).await;
+        link.is_down.set(connected.is_err());
+        match connected {
+            Ok((reader, writer)) => {
+                server.borrow_mut().global.logger.forget(&place);
+                // The next attempt to connect finds the reason, if it lasts.
+                tokio::select! {
+                    _ = link.queue.write_all(writer, &|| {}) => {}
+                    _ = read_all(&server, &link, BufReader::new(reader)) => {}
+                }
+                abandon(&server, &link, || ProxyOutcome::Unknown);
+                // A silent holder would keep new requests waiting for a second timeout.
+                link.is_down.set(true);
+            }
+            Err(error) => {
+                server.borrow_mut().global.logger.link_state(&place, &error.to_string());
+                abandon(&server, &link, || ProxyOutcome::NotRun);
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    abandon(&server, &link, || ProxyOutcome::NotRun);
+    let mut server = server.borrow_mut();
+    server.proxies.links.remove(&address);
+    server.global.logger.forget(&place);
+}
+
+async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
+    let (mut reader, mut writer) = handshake::connect(server, address).await?;
+    greet(server, &mut reader, &mut writer).await?;
+    Ok((reader, writer))
+}
+
+async fn read_all(
+    server: &ServerHandle,
+    link: &ProxyLink,
+    mut reader: BufReader<ReadEnd>,
+) -> io::Result<Infallible> {
+    loop {
+        let message = receive_queued(&mut reader, MAX_MESSAGE).await?;
+        let (clients, mut readers) = (&server.borrow().global.clients, link.readers.borrow_mut());
+        match message {
+            HolderMessage::Outcome(number, outcome) => {
+                // The client may have left.
+                link.pending.borrow_mut().remove(&number).map(|sender| sender.send(outcome));
+            }
+            HolderMessage::Stale(Some(keys)) => keys.iter().for_each(|key| readers.invalidate(key, clients)),
+            HolderMessage::Stale(None) => readers.invalidate_all(clients),
+        }
+    }
+}
+
+/// Ends the requests of a link without a connection. Its readers would miss changes, so they read again.
+fn abandon(server: &ServerHandle, link: &ProxyLink, outcome: fn() -> ProxyOutcome) {
+    link.queue.clear();
+    for sender in link.pending.take().into_values() {
+        // The client may have left.
+        let _ = sender.send(outcome());
+    }
+    link.readers.borrow_mut().invalidate_all(&server.borrow().global.clients);
+}

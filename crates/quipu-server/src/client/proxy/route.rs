@@ -1,0 +1,256 @@
+//! The execution of a client's commands at the servers of their ranges, in their order.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde_bytes::ByteBuf;
+use tokio::time::sleep;
+
+use super::input::{InputUnit, ParsedCall, divide};
+use super::link::{self, RangeServer, invalidate_later, server_of};
+use super::wire::ProxyRequest;
+use crate::acl::{Occasion, User};
+use crate::client::in_memory::{self, EncodedReplies};
+use crate::client::session::Session;
+use crate::cluster::proxies::{ProxyLink, ProxyOutcome};
+use crate::registry::outgoing::MAX_IN_MEMORY;
+use crate::registry::{Buffer, Outgoing};
+use crate::server::ServerHandle;
+
+/// The time between two attempts at a range that is moving, and their number. Announcements take half a second.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_RETRIES: usize = 40;
+
+const NOT_RUN: &str = "CLUSTERDOWN the server that holds this key cannot be reached; the command has not run";
+const UNKNOWN: &str = "TIMEOUT the server that holds this key has not answered; the command may have run";
+
+/// Returns true for an error that is about the key's server, and may end by itself.
+///
+/// A client that tracks keys gets an invalidation when it should repeat such a read.
+pub(crate) fn is_unavailable(error: &[u8]) -> bool {
+    ["CLUSTERDOWN ", "TIMEOUT ", "LOADING ", "BUSY "].iter().any(|code| error.starts_with(code.as_bytes()))
+}
+
+/// A client without a socket, which reaches the keys of all ranges.
+pub(crate) struct AnyRange<'a> {
+    pub(crate) server: &'a ServerHandle,
+    pub(crate) session: &'a mut Session,
+    pub(crate) outgoing: &'a Rc<Outgoing>,
+}
+
+/// A unit that has no replies yet, and its index in the input.
+type Unanswered<'a> = (usize, &'a InputUnit<'a>);
+
+/// The way of a unit. Consecutive units with the same one run as a pipeline.
+enum UnitRoute {
+    /// The unit stays here, and may change the session. It must not overtake a unit that is tried again.
+    Session,
+    Range(RangeServer),
+}
+
+impl UnitRoute {
+    fn is(&self, other: &Self) -> bool {
+        use RangeServer::{Other, This, Unavailable};
+        match (self, other) {
+            (Self::Range(Other(one)), Self::Range(Other(other))) => Rc::ptr_eq(one, other),
+            (Self::Session, Self::Session)
+            | (Self::Range(This), Self::Range(This))
+            | (Self::Range(Unavailable), Self::Range(Unavailable)) => true,
+            _ => false,
+        }
+    }
+}
+
+impl AnyRange<'_> {
+    /// Executes commands, and returns their encoded replies.
+    pub(crate) async fn execute(&mut self, input: Vec<u8>) -> Vec<u8> {
+        let units = {
+            let server = self.server.borrow();
+            let ranges = server.global.config.range(0).filter(|_| !self.session.transaction().is_open());
+            ranges.and_then(|ranges| divide(&input, ranges, &server.acl.renames))
+        };
+        if let Some(units) = units {
+            return Box::pin(self.execute_units(&units)).await;
+        }
+
+        drop(units);
+        in_memory::execute(self.server, self.session, self.outgoing, input).await.bytes
+    }
+
+    async fn execute_units(&mut self, units: &[InputUnit<'_>]) -> Vec<u8> {
+        let mut answers = vec![Vec::new(); units.len()];
+        let mut rest: VecDeque<Unanswered<'_>> = units.iter().enumerate().collect();
+        let (mut size, mut retries) = (0, 0);
+
+        while let Some((route, pipeline)) = self.next_pipeline(&mut rest, &mut answers) {
+            let room = self.max_replies().saturating_sub(size);
+            let outcome = self.send(&route, &pipeline, room).await;
+            let may_retry = !matches!(route, UnitRoute::Range(RangeServer::Unavailable))
+                && retries < MAX_RETRIES
+                // A stream has other keys to read meanwhile.
+                && !self.is_stream();
+            let (misplaced, is_last) = self.note_outcome(&pipeline, &outcome, may_retry, &mut answers);
+
+            size += pipeline.iter().map(|(index, _)| answers[*index].len()).sum::<usize>();
+            self.session.client().buffers.set(Buffer::Output, size);
+            if is_last {
+                break;
+            }
+            if !misplaced.is_empty() {
+                misplaced.into_iter().rev().for_each(|unit| rest.push_front(unit));
+                retries += 1;
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+        answers.concat()
+    }
+
+    /// Takes the next units that have one route. Those that may not leave this server get their answers.
+    fn next_pipeline<'a>(
+        &self,
+        rest: &mut VecDeque<Unanswered<'a>>,
+        answers: &mut [Vec<u8>],
+    ) -> Option<(UnitRoute, Vec<Unanswered<'a>>)> {
+        let route = self.route_of(rest.front()?.1);
+        let mut pipeline = Vec::new();
+        while let Some((index, unit)) = rest.pop_front_if(|(_, unit)| self.route_of(unit).is(&route)) {
+            let leaves = matches!(route, UnitRoute::Range(RangeServer::Other(_)));
+            match leaves.then(|| self.refusal(unit)).flatten() {
+                Some(refusal) => answers[index] = refusal,
+                None => pipeline.push((index, unit)),
+            }
+        }
+        Some((route, pipeline))
+    }
+
+    fn route_of(&self, unit: &InputUnit<'_>) -> UnitRoute {
+        // The commands of a script would meet only the holder's rules for the user, and not those of this server.
+        let is_unlimited = || {
+            self.server
+                .borrow()
+                .acl
+                .users()
+                .get(&self.session.client().user())
+                .is_some_and(User::is_unlimited)
+        };
+        let may_leave = self.session.is_authorized() && (!unit.has_script() || is_unlimited());
+        let range = unit.range.filter(|_| may_leave);
+        range.map_or(UnitRoute::Session, |range| UnitRoute::Range(server_of(self.server, range)))
+    }
+
+    /// Returns the replies to a unit if this server would refuse one of its commands. Users can differ between
+    /// servers, and the client has logged in at this one.
+    fn refusal(&self, unit: &InputUnit<'_>) -> Option<Vec<u8>> {
+        let (server, client) = (&mut *self.server.borrow_mut(), self.session.client());
+        let mut check = |ParsedCall { spec, args }: &ParsedCall<'_>| {
+            let Some(spec) = spec else {
+                return Some("ERR unknown command, or wrong number of arguments".to_owned());
+            };
+            let max = server.global.config.max_commands;
+            let excess = (max > 0).then(|| client.check_rate(max, server.now())).flatten();
+            excess.or_else(|| server.deny(client, spec, args, Occasion::Sent))
+        };
+        let errors: Vec<_> = unit.calls.iter().map(&mut check).collect();
+        errors.iter().flatten().next()?;
+
+        let reply = |(call, error): (&ParsedCall<'_>, Option<String>)| match (call.name(), error) {
+            (_, Some(error)) => format!("-{error}\r\n"),
+            ("multi" | "discard", _) => "+OK\r\n".to_owned(),
+            ("exec", _) => "-EXECABORT Transaction discarded because of previous errors.\r\n".to_owned(),
+            _ => "+QUEUED\r\n".to_owned(),
+        };
+        Some(unit.calls.iter().zip(errors).map(reply).collect::<String>().into_bytes())
+    }
+
+    /// Runs a pipeline, whose replies may take `room` bytes.
+    async fn send(&mut self, route: &UnitRoute, pipeline: &[Unanswered<'_>], room: usize) -> ProxyOutcome {
+        let commands = pipeline.iter().map(|(_, unit)| unit.bytes).collect::<Vec<_>>().concat();
+        match route {
+            _ if pipeline.is_empty() => ProxyOutcome::NotRun,
+            UnitRoute::Range(RangeServer::Unavailable) => ProxyOutcome::NotRun,
+            UnitRoute::Range(RangeServer::Other(link)) => self.request(link, pipeline, commands, room).await,
+            UnitRoute::Session | UnitRoute::Range(RangeServer::This) => {
+                let replies = in_memory::execute(self.server, self.session, self.outgoing, commands).await;
+                let EncodedReplies { bytes, is_last } = replies.within(room);
+                ProxyOutcome::Replied { replies: bytes.into(), is_last }
+            }
+        }
+    }
+
+    async fn request(
+        &self,
+        link: &ProxyLink,
+        pipeline: &[Unanswered<'_>],
+        commands: Vec<u8>,
+        max_replies: usize,
+    ) -> ProxyOutcome {
+        let is_tracking = self.is_tracking();
+        let tracked = pipeline.iter().filter(|_| is_tracking).flat_map(|(_, unit)| unit.read_keys());
+        let request = ProxyRequest {
+            number: 0,
+            user: self.session.client().user().clone(),
+            database: self.session.database(),
+            reads_here: self.session.reads_here(),
+            tracked: tracked.map(ByteBuf::from).collect(),
+            max_replies,
+            commands: commands.into(),
+        };
+        link::request(self.server, link, self.session.client().id, request).await
+    }
+
+    /// Gives the units of a pipeline their answers. Returns those to try again, and true if the input ends here.
+    fn note_outcome<'a>(
+        &self,
+        pipeline: &[Unanswered<'a>],
+        outcome: &ProxyOutcome,
+        may_retry: bool,
+        answers: &mut [Vec<u8>],
+    ) -> (Vec<Unanswered<'a>>, bool) {
+        let (mut rest, is_last) = match outcome {
+            ProxyOutcome::Replied { replies, is_last } => (&replies[..], *is_last),
+            ProxyOutcome::NotRun | ProxyOutcome::Unknown => (&[][..], false),
+        };
+        let mut misplaced = Vec::new();
+
+        for &(index, unit) in pipeline {
+            let replies = unit.take_replies(&mut rest);
+            let errors = || replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
+            // A script can return any error after its writes.
+            let has_moved = unit.range.is_some()
+                && !unit.has_script()
+                && errors().any(|error| error.starts_with(b"MOVED "));
+            let failure = match outcome {
+                ProxyOutcome::Replied { .. } => has_moved.then_some(NOT_RUN),
+                ProxyOutcome::NotRun => Some(NOT_RUN),
+                ProxyOutcome::Unknown => Some(UNKNOWN),
+            };
+            if failure == Some(NOT_RUN) && may_retry && !is_last {
+                misplaced.push((index, unit));
+                continue;
+            }
+
+            let has_failed = failure.is_some() || errors().any(is_unavailable);
+            if let Some(range) = unit.range.filter(|_| has_failed && self.is_tracking()) {
+                let keys: Vec<_> = unit.read_keys().collect();
+                invalidate_later(self.server, range, &keys, self.session.client().id);
+            }
+            let repeat = |error| format!("-{error}\r\n").repeat(unit.calls.len()).into_bytes();
+            answers[index] = failure.map_or_else(|| replies.concat(), repeat);
+        }
+        (misplaced, is_last)
+    }
+
+    fn is_tracking(&self) -> bool {
+        self.server.borrow().global.tracking.mode(self.session.client().id).is_some()
+    }
+
+    /// Returns true if the client reads for a stream of events.
+    fn is_stream(&self) -> bool {
+        self.session.reads_here() && self.is_tracking()
+    }
+
+    fn max_replies(&self) -> usize {
+        self.session.client().reply_limit(self.server.borrow().global.config.max_memory).min(MAX_IN_MEMORY)
+    }
+}

@@ -1,0 +1,116 @@
+//! The messages between a proxy and a holder.
+//!
+//! The proxy connects to the holder's port for clients, and sends [`GREETING`]. Both ends then prove the cluster's
+//! secret, the proxy first. All further messages are [queued](crate::net::frame_queue).
+
+use std::io::{self, ErrorKind};
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+use tokio::io::AsyncWriteExt;
+
+use crate::cluster::proxies::ProxyOutcome;
+use crate::config::Config;
+use crate::config::network::TlsRule;
+use crate::net::framing::{proof, receive, send};
+use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::net::tls::fill_random;
+use crate::server::ServerHandle;
+
+/// The command that begins a connection. Its argument is the version of these messages.
+pub(in crate::client) const GREETING: &[u8] = b"*2\r\n$11\r\nQUIPU.PROXY\r\n$1\r\n1\r\n";
+
+/// The maximum size of a message, in bytes: that of the longest command.
+pub(super) const MAX_MESSAGE: usize = 1 << 30;
+
+/// The maximum size of a message before the other end is authenticated, in bytes.
+const MAX_HANDSHAKE: usize = 256;
+
+/// Commands of one client. The holder answers each request once, in any order.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ProxyRequest {
+    pub(super) number: u64,
+    /// The ACL user, whom the proxy has authenticated.
+    pub(super) user: String,
+    pub(super) database: usize,
+    /// True if reading commands do not go to the homes of their keys.
+    pub(super) reads_here: bool,
+    /// The keys whose next change the holder reports.
+    pub(super) tracked: Vec<ByteBuf>,
+    /// The maximum size of the replies, in bytes.
+    pub(super) max_replies: usize,
+    pub(super) commands: ByteBuf,
+}
+
+/// A message to the proxy.
+#[derive(Serialize, Deserialize)]
+pub(super) enum HolderMessage {
+    /// The outcome of the request with this number.
+    Outcome(u64, ProxyOutcome),
+    /// The invalidation of these tracked keys, or of all.
+    Stale(Option<Vec<ByteBuf>>),
+}
+
+/// Begins a connection at the proxy.
+pub(super) async fn greet(
+    server: &ServerHandle,
+    reader: &mut ReadEnd,
+    writer: &mut WriteEnd,
+) -> io::Result<()> {
+    writer.write_all(GREETING).await?;
+    writer.flush().await?;
+    let theirs: u128 = receive(reader, MAX_HANDSHAKE).await.map_err(|error| match error.kind() {
+        ErrorKind::InvalidData => io::Error::other("the server runs an earlier release, or refuses clients"),
+        _ => error,
+    })?;
+
+    let ours = challenge()?;
+    let answer = answer_to(theirs, "proxy", &server.borrow().global.config, reader);
+    send(writer, &(answer, ours)).await?;
+
+    let answer: ByteBuf = receive(reader, MAX_HANDSHAKE).await?;
+    check(answer == answer_to(ours, "holder", &server.borrow().global.config, reader))
+}
+
+/// Begins a connection at the holder, after the greeting.
+pub(super) async fn welcome(
+    server: &ServerHandle,
+    reader: &mut ReadEnd,
+    writer: &mut WriteEnd,
+) -> io::Result<()> {
+    let ours = challenge()?;
+    send(writer, &ours).await?;
+
+    let (answer, theirs): (ByteBuf, u128) = receive(reader, MAX_HANDSHAKE).await?;
+    let (is_accepted, answer) = {
+        let config = &server.borrow().global.config;
+        let has_certificate = reader.session().is_some_and(|session| session.has_certificate);
+        let is_accepted = answer == answer_to(ours, "proxy", config, reader)
+            && (has_certificate || config.tls.cluster != TlsRule::Yes);
+        (is_accepted, answer_to(theirs, "holder", config, reader))
+    };
+
+    // A stranger gets no proof, which would let it test guesses of the secret.
+    send(writer, &if is_accepted { answer } else { ByteBuf::new() }).await?;
+    check(is_accepted)
+}
+
+fn challenge() -> io::Result<u128> {
+    let mut bytes = [0; 16];
+    fill_random(&mut bytes).map_err(|_| io::Error::other("the system has no random numbers"))?;
+    Ok(u128::from_le_bytes(bytes))
+}
+
+/// Proves the secret. A server for one machine may have none, and then its password takes that place.
+fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> ByteBuf {
+    let secret = config.secret.as_deref().or(config.password.as_deref()).unwrap_or_default();
+    // A link between sites answers anybody's challenge. With the same key, that answer would be valid here.
+    let key = format!("proxy {secret}");
+    let binding = reader.session().map(|session| session.binding.to_vec()).unwrap_or_default();
+    proof(Some(&key), challenge, role, &binding).into()
+}
+
+fn check(is_accepted: bool) -> io::Result<()> {
+    let problem = "refused: compare --secret, --requirepass and tls-cluster at both servers";
+    if is_accepted { Ok(()) } else { Err(io::Error::new(ErrorKind::PermissionDenied, problem)) }
+}

@@ -1,0 +1,94 @@
+//! The state of the connections over which HTTP clients reach the ranges of other servers.
+//!
+//! The tasks and the messages are in `client/proxy/`.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+use tokio::sync::oneshot;
+
+use crate::net::frame_queue::FrameQueue;
+use crate::registry::{Clients, Push};
+
+/// The number of entries up to which a [`KeyReaders`] keeps those of clients that have left.
+const MIN_SWEEP: usize = 1024;
+
+/// The connections of one server.
+#[derive(Default)]
+pub(crate) struct Proxies {
+    /// The connection to each address. All clients share it.
+    pub(crate) links: BTreeMap<String, Rc<ProxyLink>>,
+    /// For each range that was unavailable, the clients that must read its keys again.
+    pub(crate) stranded: BTreeMap<u16, KeyReaders>,
+}
+
+/// The connection to one holder. It outlasts its sockets.
+#[derive(Default)]
+pub(crate) struct ProxyLink {
+    pub(crate) queue: FrameQueue,
+    /// True from a failed attempt to connect until one succeeds. No request waits for the link meanwhile.
+    pub(crate) is_down: Cell<bool>,
+    pub(crate) last_request: Cell<u64>,
+    /// The requests without an outcome, by their numbers.
+    pub(crate) pending: RefCell<BTreeMap<u64, oneshot::Sender<ProxyOutcome>>>,
+    /// The clients that wait for the holder's invalidations.
+    pub(crate) readers: RefCell<KeyReaders>,
+}
+
+/// The outcome of the commands of one request.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum ProxyOutcome {
+    /// The encoded replies. With `is_last`, some may be missing, and the client's later commands must not run.
+    Replied { replies: ByteBuf, is_last: bool },
+    /// No command has run.
+    NotRun,
+    /// The commands may have run.
+    Unknown,
+}
+
+/// The clients that have read each key. As with `CLIENT TRACKING`, a read asks for one invalidation.
+#[derive(Default)]
+pub(crate) struct KeyReaders {
+    by_key: BTreeMap<Vec<u8>, BTreeSet<u64>>,
+    /// The number of entries that were added since the last sweep, and the number that it has left.
+    added: usize,
+    kept: usize,
+}
+
+impl KeyReaders {
+    pub(crate) fn add(&mut self, key: &[u8], client: u64, clients: &Clients) {
+        self.added += usize::from(self.by_key.entry(key.to_vec()).or_default().insert(client));
+
+        // A key that never changes would keep the ids of all its past readers.
+        if self.added > self.kept.max(MIN_SWEEP) {
+            self.by_key.retain(|_, readers| {
+                readers.retain(|reader| clients.get(*reader).is_some());
+                !readers.is_empty()
+            });
+            (self.added, self.kept) = (0, self.by_key.values().map(BTreeSet::len).sum());
+        }
+    }
+
+    pub(crate) fn invalidate(&mut self, key: &[u8], clients: &Clients) {
+        if let Some((key, readers)) = self.by_key.remove_entry(key) {
+            notify(key, &readers, clients);
+        }
+    }
+
+    pub(crate) fn invalidate_all(&mut self, clients: &Clients) {
+        for (key, readers) in std::mem::take(self).by_key {
+            notify(key, &readers, clients);
+        }
+    }
+}
+
+fn notify(key: Vec<u8>, readers: &BTreeSet<u64>, clients: &Clients) {
+    let keys: Rc<[Vec<u8>]> = [key].into();
+    for client in readers.iter().filter_map(|reader| clients.get(*reader)) {
+        // A client that reads too slowly is disconnected.
+        client.send(Push::Stale { keys: Some(Rc::clone(&keys)), is_redirected: false });
+    }
+}

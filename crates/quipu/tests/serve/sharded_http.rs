@@ -1,0 +1,430 @@
+//! HTTP on sharded servers, for pages that know one address.
+//!
+//! `bar` is in the first of two or three ranges, and `foo` in the last. `c` is in the middle one of three.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quipu_server::Claims;
+use serde_json::{Value, json};
+
+use crate::http::{Events, Response, request};
+use crate::nats::Nats;
+use crate::ranges::{Machine, move_range};
+use crate::tls::certificates;
+use crate::{TempDir, free_ports, wait_for};
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const SOURCE: &str = "source-0123456789";
+
+/// The key with the position of `SOURCE` in the slot of `foo`.
+const SOURCE_OF_FOO: &str = "quipu:source:source-0123456789:{43681}";
+
+/// Deltas of a `GSet` in base64: each adds one element.
+const MILK: &str = "AQQBBG1pbGs=";
+const TEA: &str = "AQQBA3RlYQ==";
+
+/// The distance from a process's port for clients to that for HTTP.
+const HTTP: u16 = 5;
+
+/// Starts a machine, and waits until all its processes listen.
+fn start(processes: u16, options: &str) -> Machine {
+    let port = free_ports();
+    let options = format!("--cores {processes} --http {} --token-secret {SECRET} {options}", port + HTTP);
+    let machine = Machine::start_at(port, &options);
+    for port in port + HTTP..port + HTTP + processes {
+        wait_for("a process", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+    }
+    machine
+}
+
+/// A page that may write all keys, and knows the address of one process.
+struct Page {
+    port: u16,
+    token: String,
+}
+
+impl Page {
+    fn at(machine: &Machine, process: u16) -> Self {
+        let claims = Claims { user: None, expires: 1 << 33, read: Vec::new(), write: vec!["*".into()] };
+        Self { port: machine.port + HTTP + process, token: claims.sign(SECRET) }
+    }
+
+    fn request(&self, line: &str, body: &Value) -> Response {
+        request(self.port, &format!("{line}?token={}", self.token), "", &body.to_string())
+    }
+
+    /// Repeats a request until its status is no longer one that asks for a retry.
+    #[track_caller]
+    fn ask(&self, line: &str, body: &Value) -> Value {
+        let is_final = |response: &Response| ![429, 503, 504].contains(&response.status);
+        let response = wait_for(line, || Some(self.request(line, body)).filter(is_final));
+        assert!(response.status < 300, "{line} {body}: {}", response.body);
+        response.body
+    }
+
+    /// Sends a batch of `SOURCE`, and returns its results.
+    #[track_caller]
+    fn send(&self, first: usize, commands: &[Value]) -> Vec<Value> {
+        let batch = json!({ "first": first, "commands": commands });
+        let response = self.ask(&format!("POST /v1/sources/{SOURCE}"), &batch);
+        assert!(response["position"].as_u64() >= Some((first + commands.len() - 1) as u64), "{response}");
+        response["results"].as_array().unwrap().clone()
+    }
+
+    fn count(&self, key: &str) -> Value {
+        self.ask(&format!("GET /v1/counters/{key}"), &json!({}))["value"].take()
+    }
+
+    fn events(&self, query: &str) -> Events {
+        Events::at(self.port, &format!("{query}&token={}", self.token))
+    }
+}
+
+/// Reads events until one has all fields of `wanted`. No event may report an error.
+#[track_caller]
+fn until(events: &mut Events, wanted: &Value) -> Value {
+    loop {
+        let event = events.next();
+        assert!(event["error"].is_null() && event["value"]["error"].is_null(), "{event}");
+        if wanted.as_object().unwrap().iter().all(|(field, value)| event[field] == *value) {
+            return event;
+        }
+    }
+}
+
+/// Runs commands at the first process with a password, and returns the result or the error of each.
+fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
+    let commands: Vec<Vec<_>> = lines.split(", ").map(|line| line.split(' ').collect()).collect();
+    let head = format!("Authorization: {login}\r\n");
+    let response = request(machine.port + HTTP, "POST /v1/commands", &head, &json!(commands).to_string());
+    assert_eq!(response.status, 200, "{}", response.body);
+
+    let show = |outcome: &Value| match outcome["error"].as_str() {
+        Some(error) => error.split(' ').next().unwrap().to_owned(),
+        None => outcome["result"].to_string().replace('"', ""),
+    };
+    response.body.as_array().unwrap().iter().map(show).collect()
+}
+
+/// A stopped process. It continues when this is dropped.
+struct Frozen(String);
+
+impl Frozen {
+    fn new(process: impl ToString) -> Self {
+        signal("-STOP", &process.to_string());
+        Self(process.to_string())
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        signal("-CONT", &self.0);
+    }
+}
+
+fn signal(name: &str, process: &str) {
+    assert!(Command::new("kill").args([name, process]).status().unwrap().success());
+}
+
+fn info(machine: &Machine, process: u16, name: &str) -> String {
+    let info = machine.client(process).call("INFO");
+    info.split_once(&format!("{name}:")).unwrap().1.split_once('\\').unwrap().0.to_owned()
+}
+
+#[test]
+fn one_address_runs_the_commands_of_all_ranges_in_order() {
+    let machine = start(3, "--requirepass sesame");
+    let page = Page::at(&machine, 0);
+    for key in ["bar", "c", "foo"] {
+        assert_eq!(page.ask(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })), json!({ "value": 2 }));
+    }
+
+    for (lines, expected) in [
+        ("INCR foo, INCR bar, PING, INCR c, GET foo, HGET foo a, GET", "3 3 PONG 3 3 WRONGTYPE ERR"),
+        ("MULTI, INCR foo, INCR {foo}2, EXEC, GET bar", "OK QUEUED QUEUED [4,1] 3"),
+        ("MULTI, INCR foo, NONSENSE, EXEC, GET foo", "OK QUEUED ERR EXECABORT 4"),
+        ("MGET foo c, EVAL return(KEYS[1]) 1 foo", "CROSSSLOT foo"),
+        ("GET foo, QUIT, INCR foo", "4 OK ERR"),
+        // These need a session at the holder.
+        ("WATCH foo, MULTI, INCR foo, EXEC", "MOVED OK MOVED EXECABORT"),
+        ("BLPOP {foo}jobs 0, GET foo", "MOVED 4"),
+    ] {
+        assert_eq!(run(&machine, "Bearer sesame", lines).join(" "), expected, "{lines}");
+    }
+}
+
+#[test]
+fn the_limit_of_replies_holds_for_other_ranges() {
+    let machine = start(2, "--requirepass sesame");
+    let mut client = machine.client(0);
+    client.expect(&[
+        ("AUTH sesame", "+OK"),
+        ("CONFIG SET client-output-buffer-limit 'normal 100kb 0 0'", "+OK"),
+    ]);
+
+    let replies = run(&machine, "Bearer sesame", "SETRANGE foo 200000 x, PING, GET foo, INCR bar");
+    assert_eq!(replies, ["200001", "PONG", "ERR", "ERR"]);
+    client.expect(&[("EXISTS bar", ":0")]);
+}
+
+#[test]
+fn a_user_needs_the_right_at_both_servers() {
+    let machine = start(2, "--requirepass sesame");
+    let set_user = |process, rules: &str| {
+        let command = format!("ACL SETUSER eve reset >pw {rules}");
+        machine.client(process).expect(&[("AUTH sesame", "+OK"), (&command, "+OK")]);
+    };
+    let as_eve = |lines| run(&machine, "Basic ZXZlOnB3", lines).join(" ");
+
+    set_user(0, "on ~* +@all -incr");
+    assert_eq!(as_eve("SET foo 1"), "NOPERM");
+    set_user(1, "off ~* +@all");
+    assert_eq!(as_eve("SET foo 1"), "NOPERM");
+
+    set_user(1, "on ~* +@all -decr");
+    assert_eq!(as_eve("SET foo 1, INCR foo, DECR foo, GET foo"), "OK NOPERM NOPERM 1");
+    assert_eq!(as_eve("MULTI, SET foo 2, INCR foo, EXEC, GET foo"), "OK QUEUED NOPERM EXECABORT 1");
+    assert_eq!(as_eve("EVAL redis.call('INCR',KEYS[1]) 1 foo, GET foo"), "MOVED 1");
+}
+
+#[test]
+fn a_holder_serves_only_servers_with_its_password_or_secret() {
+    for (options, status) in [("--requirepass sesame", 503), ("--requirepass sesame --secret shared", 200)] {
+        let machine = start(2, options);
+        machine.client(1).expect(&[("AUTH sesame", "+OK"), ("CONFIG SET requirepass other", "+OK")]);
+        assert_eq!(Page::at(&machine, 0).request("POST /v1/counters/foo", &json!({})).status, status);
+    }
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn servers_use_tls_for_each_other() {
+    let dir = TempDir::new();
+    certificates(&dir.0, &["server"]);
+    let files = dir.0.display();
+    let machine = start(
+        2,
+        &format!(
+            "--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key \
+             --tls-ca-cert-file {files}/ca.crt --tls-cluster yes"
+        ),
+    );
+    assert_eq!(Page::at(&machine, 0).ask("POST /v1/counters/foo", &json!({})), json!({ "value": 1 }));
+}
+
+#[test]
+fn states_and_presence_reach_the_pages_of_all_processes() {
+    let machine = start(3, "");
+    let (ada, bob) = (Page::at(&machine, 0), Page::at(&machine, 1));
+    let [of_ada, of_bob] = ["ada-0123456789abcdef", "bob-0123456789abcdef"];
+    let mut events = bob.events(&format!("state=foo&presence=foo&client={of_bob}"));
+    until(&mut events, &json!({ "state": "foo" }));
+
+    let generation = ada.ask("POST /v1/states/foo", &json!({ "delta": MILK }))["generation"].take();
+    until(&mut events, &json!({ "state": "foo", "version": MILK }));
+    ada.ask("POST /v1/states/foo", &json!({ "delta": TEA, "generation": generation }));
+    assert_eq!(events.next(), json!({ "state": "foo", "delta": TEA }));
+    assert_eq!(bob.ask("GET /v1/states/foo", &json!({})), json!({ "value": ["milk", "tea"] }));
+
+    let stream = ada.events(&format!("presence=foo&client={of_ada}"));
+    until(&mut events, &json!({ "client": of_ada, "joined": true }));
+    ada.ask("POST /v1/presence/foo", &json!({ "client": of_ada, "number": 1, "value": "here" }));
+    until(&mut events, &json!({ "client": of_ada, "value": "here" }));
+    drop(stream);
+    until(&mut events, &json!({ "client": of_ada, "left": true }));
+}
+
+#[test]
+fn all_streams_share_one_connection() {
+    let machine = start(2, "");
+    let page = Page::at(&machine, 0);
+    machine.client(0).expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
+    let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
+    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "type": "none" })));
+
+    machine.client(1).expect(&[("INCR foo", ":1")]);
+    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": "1" })));
+    let connections: u32 = info(&machine, 1, "total_connections_received").parse().unwrap();
+    assert!(connections < 10, "{connections}");
+}
+
+#[test]
+fn an_event_has_the_position_in_the_slot_of_its_key() {
+    let machine = start(2, "");
+    let page = Page::at(&machine, 0);
+    let mut events = page.events(&format!("key=foo&source={SOURCE}"));
+    assert_eq!(events.next()["sources"], json!({ SOURCE: 0 }));
+
+    page.send(
+        1,
+        &[json!(["INCR", "foo"]), json!(["INCR", "bar"]), json!(["INCR", "foo"]), json!(["INCR", "bar"])],
+    );
+    let event = until(&mut events, &json!({ "type": "string" }));
+    assert_eq!((&event["value"], &event["sources"]), (&json!("2"), &json!({ SOURCE: 3 })));
+    assert_eq!(page.events(&format!("key=bar&source={SOURCE}")).next()["sources"], json!({ SOURCE: 4 }));
+
+    let seconds: u64 = machine.client(1).call(&format!("TTL {SOURCE_OF_FOO}"))[1..].parse().unwrap();
+    assert!(seconds > 29 * 86_400, "{seconds}");
+}
+
+#[test]
+fn a_transaction_stores_its_own_errors() {
+    let machine = start(2, "");
+    let page = Page::at(&machine, 0);
+    let batch =
+        [json!(["INCR", "foo"]), json!(["SADD", "foo", "a"]), json!(["INCR", "bar"]), json!(["INCR", "foo"])];
+    let error = page.send(1, &batch).remove(1);
+    assert!(error["error"].as_str().unwrap().starts_with("WRONGTYPE"), "{error}");
+
+    // A crash can come before the second transaction.
+    machine.client(1).expect(&[(&format!("DEL {SOURCE_OF_FOO}:refused"), ":1")]);
+    let repeated = json!({ "repeated": true });
+    assert_eq!(page.send(1, &batch), [repeated.clone(), error, repeated.clone(), repeated]);
+}
+
+/// Sends random batches to random pages. A lost response makes the next batch begin at the same command.
+fn send_with_losses(seed: u64, pages: &[Page]) {
+    println!("seed {seed}");
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let keys = ["foo", "bar", "c", "{foo}2", "{bar}2"];
+    let mut command = |_| match (rng.u8(..8), keys[rng.usize(..keys.len())]) {
+        (0, key) => json!(["INCRBY", key, "much"]),
+        (1, key) => json!(["GET", key]),
+        (_, key) => json!(["INCR", key]),
+    };
+    let commands: Vec<_> = (0..150).map(&mut command).collect();
+
+    let (mut confirmed, mut errors) = (0, BTreeMap::new());
+    while confirmed < commands.len() {
+        let end = (confirmed + rng.usize(1..15)).min(commands.len());
+        let results = pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
+        for (index, result) in (confirmed..).zip(results) {
+            assert_eq!(result["error"].is_null(), commands[index][0] == "INCR", "{index}: {result}");
+            assert_eq!(errors.entry(index).or_insert_with(|| result["error"].clone()), &result["error"]);
+        }
+        confirmed = if rng.bool() { end } else { confirmed };
+    }
+
+    for (page, key) in pages.iter().flat_map(|page| keys.map(|key| (page, key))) {
+        let count = commands.iter().filter(|command| **command == json!(["INCR", key])).count();
+        let key = key.replace('{', "%7B").replace('}', "%7D");
+        wait_for(&format!("{count} at {key}"), || (page.count(&key) == count).then_some(()));
+    }
+}
+
+#[test]
+fn each_command_counts_once_however_its_retries_are_cut() {
+    for seed in 0..3 {
+        let machine = start(2, "--ranges 3");
+        send_with_losses(seed, &[Page::at(&machine, 0), Page::at(&machine, 1)]);
+    }
+}
+
+#[test]
+fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
+    let machine = start(2, "");
+    let page = Page::at(&machine, 0);
+    page.ask("POST /v1/states/%7Bfoo%7Dcart", &json!({ "delta": MILK }));
+    let mut events = page.events(&format!("key=foo&key=bar&source={SOURCE}"));
+    let mut cart = page.events("state=%7Bfoo%7Dcart");
+    until(&mut events, &json!({ "key": "foo" }));
+    cart.next();
+
+    let holder = info(&machine, 1, "process_id");
+    let supervisor = Frozen::new(machine.supervisor());
+    signal("-KILL", &holder);
+    let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
+    let batch = json!({ "first": 1, "commands": commands });
+    wait_for("a refusal", || {
+        (page.request(&format!("POST /v1/sources/{SOURCE}"), &batch).status == 503).then_some(())
+    });
+    until(&mut events, &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 2 } }));
+    let mut late = page.events("key=foo&key=bar");
+    assert_eq!(late.next()["key"], "bar");
+
+    drop(supervisor);
+    assert_eq!(page.send(1, &commands), [json!({ "result": 1 }), json!({ "repeated": true })]);
+    until(&mut events, &json!({ "key": "foo", "value": "1", "sources": { SOURCE: 1 } }));
+    until(&mut late, &json!({ "key": "foo", "value": "1" }));
+    assert_eq!(cart.next(), json!({ "state": "{foo}cart", "version": MILK }));
+}
+
+#[test]
+fn a_silent_holder_is_given_up() {
+    let machine = start(2, "");
+    let page = Page::at(&machine, 0);
+    assert_eq!(page.count("foo"), 0);
+
+    let holder = Frozen::new(info(&machine, 1, "process_id"));
+    let mut events = page.events("key=foo&key=%7Bbar%7D");
+    until(&mut events, &json!({ "key": "{bar}" }));
+    assert_eq!(page.request("POST /v1/counters/foo", &json!({})).body["code"], "CLUSTERDOWN");
+
+    drop(holder);
+    machine.client(1).expect(&[("INCR foo", ":1")]);
+    until(&mut events, &json!({ "key": "foo", "value": "1" }));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn two_sharded_sites_count_once_and_see_each_other() {
+    let nats = Nats::start();
+    let site = |name| start(2, &format!("--site {name} {}", nats.option()));
+    let paris = site("paris");
+    let ada = Page::at(&paris, 0);
+    ["foo", "bar"].iter().for_each(|key| _ = ada.count(key));
+    let tokyo = site("tokyo");
+    let bob = Page::at(&tokyo, 1);
+
+    let mut events = bob.events("state=cart&presence=cart&client=bob-0123456789abcdef");
+    until(&mut events, &json!({ "state": "cart" }));
+    ada.ask("POST /v1/states/cart", &json!({ "delta": MILK }));
+    until(&mut events, &json!({ "state": "cart", "version": MILK }));
+
+    let address = format!(":{}@", tokyo.port + 1);
+    paris.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&address));
+    drop(ada.events("presence=cart&client=ada-0123456789abcdef").next());
+    until(&mut events, &json!({ "client": "ada-0123456789abcdef", "left": true }));
+
+    send_with_losses(7, &[ada, Page::at(&paris, 1), bob, Page::at(&tokyo, 0)]);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn pages_follow_a_range_that_moves() {
+    let nats = Nats::start();
+    let server = |name, held| start(1, &format!("--ranges 4 --hold {held} --site {name} {}", nats.option()));
+    let [ann, bob, cem] = [server("ann", "0"), server("bob", "1,2"), server("cem", "3")];
+    let (page, query) = (Page::at(&ann, 0), format!("key=foo&source={SOURCE}"));
+    let mut streams = [page.events(&query), Page::at(&cem, 0).events(&query)];
+    let mut sent = 0;
+
+    // `foo` is in range 2 of 4. It moves between two other servers, to the page's server, and away from it.
+    for (from, to) in [(&bob, &cem), (&cem, &ann), (&ann, &bob)] {
+        let is_over = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                // The last command follows the move.
+                let mut was_over = false;
+                while !was_over {
+                    was_over = is_over.load(Ordering::Relaxed);
+                    sent += 1;
+                    page.send(sent, &[json!(["INCR", "foo"])]);
+                }
+            });
+            wait_for("the move", || move_range(2, from.port, to.port).ok());
+            is_over.store(true, Ordering::Relaxed);
+        });
+
+        for events in &mut streams {
+            until(events, &json!({ "value": sent.to_string(), "sources": { SOURCE: sent } }));
+        }
+
+        // The streams must also hear of a change that follows their last reads.
+        sent += 1;
+        page.send(sent, &[json!(["INCR", "foo"])]);
+        streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": sent.to_string() })));
+    }
+}
