@@ -11,7 +11,7 @@ import { splitsPair } from "../lib/surrogates.js";
 import { attach } from "../lib/text.js";
 
 /** @import { AnnotationType } from "@codemirror/state" */
-/** @import { Command, ViewUpdate } from "@codemirror/view" */
+/** @import { ViewUpdate } from "@codemirror/view" */
 /** @import { Replacement, TextChange, TextSelection } from "../lib/types.js" */
 /** @import * as api from "./codemirror.js" */
 
@@ -39,10 +39,10 @@ class Binding {
     this.before = undefined;
     /** The selection of an undo, in `target`. @type {TextSelection | undefined} */
     this.restored = undefined;
-    /** True if `typed` comes from an input method. */
+    /** True if `typed` has a change of an input method. */
     this.isComposed = false;
-    /** True if a composition has ended without the event, as it does when a script changes its text. */
-    this.isInterrupted = false;
+    /** True if the last change is one. That of a script can end a composition without any event. */
+    this.isCandidate = false;
     this.isCommitting = false;
     this.isReverting = false;
     this.isClosed = false;
@@ -76,7 +76,8 @@ class Binding {
       } else if (transaction.docChanged) {
         if (this.typed.empty) this.before = transaction.startState.selection.main;
         this.typed = this.typed.compose(transaction.changes);
-        this.isComposed ||= !this.isInterrupted && transaction.isUserEvent("input.type.compose");
+        this.isCandidate = transaction.isUserEvent("input.type.compose");
+        this.isComposed ||= this.isCandidate;
       }
     }
   }
@@ -98,7 +99,7 @@ class Binding {
   }
 
   isComposing() {
-    return this.isComposed && this.view.compositionStarted && !this.isInterrupted;
+    return this.isComposed && this.isCandidate && this.view.compositionStarted;
   }
 
   flush() {
@@ -115,9 +116,12 @@ class Binding {
 
     /** @type {Replacement[]} */
     const changes = [];
-    this.typed.map(this.missed, true).iterChanges((from, to, _start, _end, inserted) => {
+    /** @type {(from: number, to: number, newFrom: number, newTo: number, inserted: object) => void} */
+    const add = (from, to, _newFrom, _newTo, inserted) => {
       changes.push({ from: layout.toText(from), to: layout.toText(to), insert: inserted.toString() });
-    });
+    };
+    this.typed.map(this.missed, true).iterChanges(add);
+
     const before = this.before && mapSelection(this.before, this.missed);
     const selection = before && { anchor: layout.toText(before.anchor), head: layout.toText(before.head) };
 
@@ -211,15 +215,6 @@ class Binding {
     }
   }
 
-  /** @param {InputEvent} event */
-  beforeInput(event) {
-    if (event.isComposing) this.isInterrupted = false;
-    else if (event.inputType === "insertText" && this.view.compositionStarted) this.isInterrupted = true;
-
-    // These come from the browser's menu, or from a shake of the phone.
-    return (event.inputType === "historyUndo" && undo(this.view)) || (event.inputType === "historyRedo" && redo(this.view));
-  }
-
   /** @param {"undo" | "redo"} command */
   revert(command) {
     if (this.isClosed || this.view.state.readOnly) return;
@@ -238,7 +233,7 @@ class Binding {
  * Returns a command that also counts as handled without a step to revert. CodeMirror's own history would run otherwise.
  *
  * @param {"undo" | "redo"} name
- * @returns {Command}
+ * @returns {(view: EditorView) => boolean}
  */
 const historyCommand = (name) => (view) => {
   const binding = bindings.get(view);
@@ -249,27 +244,37 @@ const historyCommand = (name) => (view) => {
 export const undo = historyCommand("undo");
 export const redo = historyCommand("redo");
 
+/** @type {Record<string, (event: any, view: EditorView) => boolean | void>} */
+const handlers = {
+  // CodeMirror reads the last change of a composition in a microtask after this event.
+  compositionend: (_event, view) => void setTimeout(() => bindings.get(view)?.sync()),
+  blur: (_event, view) => queueMicrotask(() => bindings.get(view)?.flush()),
+  // These come from the browser's menu, or from a shake of the phone.
+  beforeinput: (event, view) => (event.inputType === "historyUndo" && undo(view)) || (event.inputType === "historyRedo" && redo(view)),
+};
+
+/**
+ * Keeps CodeMirror's history empty. Its undo would insert text again that another person has deleted since.
+ *
+ * @param {Transaction} transaction
+ */
+const skipHistory = (transaction) => (transaction.docChanged ? { annotations: Transaction.addToHistory.of(false) } : null);
+
 const extensions = [
-  EditorView.updateListener.of((update) => bindings.get(update.view)?.sync()),
-  EditorView.domEventHandlers({
-    // CodeMirror reads the last change of a composition in a microtask after this event.
-    compositionend: (_event, view) => void setTimeout(() => bindings.get(view)?.sync()),
-    blur: (_event, view) => queueMicrotask(() => bindings.get(view)?.flush()),
-    beforeinput: (event, view) => bindings.get(view)?.beforeInput(event),
-  }),
+  EditorView.updateListener.of((/** @type {ViewUpdate} */ update) => bindings.get(update.view)?.sync()),
+  EditorView.domEventHandlers(handlers),
+  EditorState.transactionExtender.of(skipHistory),
   keymap.of([
     { key: "Mod-z", run: undo },
     { key: "Mod-Shift-z", run: redo },
     { win: "Ctrl-y", linux: "Ctrl-y", run: redo },
   ]),
-  // CodeMirror's history stays empty. Its undo would insert text again that another person has deleted since.
-  EditorState.transactionExtender.of((transaction) => (transaction.docChanged ? { annotations: Transaction.addToHistory.of(false) } : null)),
 ];
 
 /** @type {typeof api.bindText} */
 export function bindText(text) {
   if (!Reflect.get(Object(text), attach)) throw wrong("text", text, "a Text of quipu-crdt");
-  return Prec.highest([ViewPlugin.define((view) => new Binding(view, text)), extensions]);
+  return Prec.highest([ViewPlugin.define((/** @type {EditorView} */ view) => new Binding(view, text)), extensions]);
 }
 
 /**

@@ -83,10 +83,11 @@ test("other people's changes do not end a composition: those of its line wait", 
   await shows("1\ne\n<two[]! three");
 });
 
-test("typing reaches the text after a script has interrupted a composition", async () => {
+test("a change by a script does not wait for the composition that it interrupts", async () => {
   await start("a", 1);
   await compose("に");
   await page.evaluate(() => view.dispatch({ changes: { from: 2, insert: "!" } }));
+  await shows("aに[]!");
   await page.keyboard.type("b");
   await shows("aにb[]!");
   await compose("ほ");
