@@ -194,3 +194,25 @@ fn a_missed_change_leaves_a_gap_until_it_arrives() {
     }
     assert!(any(&back.0).has_gaps());
 }
+
+#[test]
+fn only_the_visible_characters_count_as_deleted_by_a_delta() {
+    let (ada, range) = (replica("ada"), |from, until| Offset::Chars(from)..Offset::Chars(until));
+    let mut text = Text::default();
+    text.insert(ada, Offset::Chars(0), "thé au lait").unwrap();
+    let mut other = text.clone();
+    text.delete(ada, range(2, 4)).unwrap();
+    let unseen = any(&other.insert(ada, Offset::Chars(5), "unseen").unwrap());
+    let (state, deletion) = (any(&text), any(&other.delete(ada, range(0, 13)).unwrap()));
+
+    assert_eq!(state.characters_deleted_by(&unseen), Some(0));
+    assert_eq!(state.characters_deleted_by(&deletion), Some(5));
+    assert_eq!(state.characters_deleted_by(&any(&other)), Some(5));
+    assert_eq!(state.characters_deleted_by(&counted("ada")), None);
+
+    let parts = named([("body", &state), ("likes", &counted("ada"))]);
+    assert_eq!(parts.characters_deleted_by(&named([("body", &deletion), ("title", &unseen)])), Some(5));
+    assert_eq!(parts.characters_deleted_by(&named([("body", &deletion), ("likes", &counted("bob"))])), None);
+    assert_eq!(parts.characters_deleted_by(&named([("likes", &deletion)])), None);
+    assert_eq!(parts.characters_deleted_by(&deletion), None);
+}

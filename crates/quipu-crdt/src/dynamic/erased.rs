@@ -35,6 +35,7 @@ pub(super) trait Erased: Any + Send + Sync {
     fn since(&self, version: &[u8]) -> Result<Box<dyn Erased>, DecodeError>;
     fn value(&self, now_ms: u64) -> Json;
     fn drop_deleted_text(&mut self);
+    fn as_text(&self) -> Option<&crate::Text>;
 }
 
 /// The parts of a class that its lattice does not provide.
@@ -123,6 +124,10 @@ impl<C: Codec> Erased for Typed<C> {
         if let Some(text) = (&mut self.state as &mut dyn Any).downcast_mut::<crate::Text>() {
             *text = text.without_deleted_text();
         }
+    }
+
+    fn as_text(&self) -> Option<&crate::Text> {
+        (&self.state as &dyn Any).downcast_ref()
     }
 }
 

@@ -164,6 +164,22 @@ impl AnyState {
         Ok((!news.is_bottom()).then_some(news))
     }
 
+    /// The number of visible characters that a join of `delta` would delete, or `None` if the delta changes anything
+    /// but texts. The cost depends on the delta, not on the length of the texts.
+    pub fn characters_deleted_by(&self, delta: &Self) -> Option<usize> {
+        let deleted = |name: &str, theirs: &dyn Erased| {
+            let theirs = theirs.as_text()?;
+            self.part(name).map_or(Some(0), |ours| Some(ours.as_text()?.characters_deleted_by(theirs)))
+        };
+        match (&self.0, &delta.0) {
+            (Shape::Single(_), Shape::Single(theirs)) => deleted("", &**theirs),
+            (Shape::Named(_), Shape::Named(theirs)) => theirs
+                .iter()
+                .try_fold(0_usize, |sum, (name, part)| Some(sum.saturating_add(deleted(name, &**part)?))),
+            _ => None,
+        }
+    }
+
     /// The changes that a peer with this encoded version lacks. Empty bytes stand for a peer that has nothing.
     ///
     /// # Errors

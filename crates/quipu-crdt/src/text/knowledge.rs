@@ -129,6 +129,22 @@ impl Sequence {
         false
     }
 
+    /// The number of visible characters in a range.
+    #[cfg(feature = "dynamic")]
+    pub(super) fn visible_in(&self, range: IdRange) -> usize {
+        let (mut id, mut count) = (Id { replica: range.replica, seq: range.start }, 0);
+        while id.seq < range.end {
+            let (is_deleted, until) = self.deletes(id, range.end);
+            let local =
+                self.replicas.find(id.replica).map(|replica| super::span::Local { replica, seq: id.seq });
+            if !is_deleted && local.is_some_and(|local| self.place_of(local).is_some()) {
+                count += (until - id.seq) as usize;
+            }
+            id.seq = until;
+        }
+        count
+    }
+
     /// The document as one run and its deletions, if it has no more than one run.
     #[cfg(feature = "serde")]
     pub(super) fn as_change(&self) -> Option<Change> {

@@ -224,6 +224,17 @@ impl Text {
         Self { known: Known::Much(sequence.into()) }
     }
 
+    /// The number of visible characters that a join of `delta` would delete.
+    #[cfg(feature = "dynamic")]
+    pub(crate) fn characters_deleted_by(&self, delta: &Self) -> usize {
+        let ours = self.read();
+        let visible = |range| ours.visible_in(range);
+        match &delta.known {
+            Known::Little(change) => change.deleted().iter().copied().map(visible).sum(),
+            Known::Much(other) => other.deleted().map(visible).sum(),
+        }
+    }
+
     fn of(change: Change) -> Self {
         Self { known: Known::Little(change) }
     }

@@ -186,7 +186,14 @@ impl Sequence {
         }
         // Empty if it was dropped.
         let text = self.replicas.text(span);
-        let size = Measure::of(&text[..byte_of_char(text, chars)]);
+        // A pasted span can be long. Counting from its nearer end keeps a backspace there cheap.
+        let rest = (span.chars as usize).saturating_sub(chars);
+        let size = if rest < chars {
+            let start = text.char_indices().rev().take(rest).last().map_or(text.len(), |(byte, _)| byte);
+            span.measure().minus(Measure::of(&text[start..]))
+        } else {
+            Measure::of(&text[..byte_of_char(text, chars)])
+        };
         (size.utf16, size.bytes)
     }
 

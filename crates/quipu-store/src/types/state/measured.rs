@@ -1,7 +1,7 @@
 //! A state with an estimate of its encoded size.
 //!
-//! Measuring a state and dropping its deleted text take linear time, too much for each keystroke. Both happen
-//! when the deltas since the last time are as large as the state, so their amortized cost is constant.
+//! Measuring a state and dropping its deleted text take linear time, too much for each keystroke. A *compaction*
+//! does both when the deltas since the last one are as large as the state, so its amortized cost is constant.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
@@ -11,35 +11,40 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::Bytes;
 
 use super::encode_for_readers;
+use super::estimate::{DeltaSize, EstimateCell, SizeEstimate};
 
-/// Minimum size of the deltas between two measurements, in bytes.
+/// Minimum size of the deltas between two compactions, in bytes.
 const MIN_GROWTH: usize = 1 << 10;
 
 /// A state or a delta, and its size.
 #[derive(Clone)]
 pub(super) struct MeasuredState {
     state: AnyState,
-    /// The size of the encoding at the last measurement, in bytes.
-    measured: usize,
-    /// The size of the deltas that were joined since then.
+    estimate: EstimateCell,
+    /// The size of the deltas that were joined since the last compaction, in bytes.
     growth: usize,
 }
 
 impl MeasuredState {
     /// Decodes a change or a part of a snapshot. Its author has checked it, so only damage makes this fail.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        Some(Self { state: AnyState::decode(bytes).ok()?, measured: bytes.len(), growth: 0 })
+        let estimate = EstimateCell::new(SizeEstimate::new(bytes.len()));
+        Some(Self { state: AnyState::decode(bytes).ok()?, estimate, growth: 0 })
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
+        let delta = self.size_of(&other.state, other.size());
         if !self.state.merge(&other.state) {
             return;
         }
-        self.growth += other.size();
-        if self.growth > self.measured.max(MIN_GROWTH) {
+
+        let mut estimate = self.estimate.get().with_delta(delta);
+        self.growth += delta.bytes;
+        if self.growth > estimate.measured().max(MIN_GROWTH) {
             self.state.drop_deleted_text();
-            (self.measured, self.growth) = (self.state.encode().len(), 0);
+            (estimate, self.growth) = (estimate.with_measurement(self.state.encode().len()), 0);
         }
+        self.estimate.set(estimate);
     }
 
     /// Merges another state, whose content wins where both have one under the same id.
@@ -57,6 +62,11 @@ impl MeasuredState {
             encode_for_readers(state)
         };
         self.overlaps(other) && merged(self, other) != merged(other, self)
+    }
+
+    /// Does the same for a delta. Texts choose between two contents by themselves, so their deltas need no comparison.
+    pub(super) fn disputes_delta(&self, delta: &Self) -> bool {
+        self.state.characters_deleted_by(&delta.state).is_none() && self.disputes(delta)
     }
 
     /// Returns true if this state knows some change of another one.
@@ -79,20 +89,40 @@ impl MeasuredState {
     }
 
     /// Returns an estimate of the encoded size, in bytes. It errs on the high side.
-    pub(super) const fn size(&self) -> usize {
-        self.measured + self.growth
+    pub(super) fn size(&self) -> usize {
+        self.estimate.get().size()
     }
 
-    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. A delta that does
-    /// not make the state larger always fits, so that a full state can shrink.
-    pub(super) fn excess(&self, delta: &AnyState, length: usize, limit: usize) -> Option<usize> {
-        if self.size() + length <= limit {
+    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. It can be an
+    /// [estimate](SizeEstimate). Otherwise the caller must join the delta. One that is found not to make the state
+    /// larger fits, so that a full state can shrink.
+    pub(super) fn excess(&self, delta: &AnyState, length: usize, limit: usize, now: u64) -> Option<usize> {
+        let estimate = self.estimate.get();
+        let estimated = estimate.size() + length;
+        if estimated <= limit {
             return None;
         }
+        if !estimate.is_trial_due(self.size_of(delta, length), now) {
+            return Some(estimated);
+        }
+
         let mut joined = self.state.clone();
         joined.merge(delta);
         let size = encode_for_readers(joined).len();
-        (size > limit && size > self.encode().len()).then_some(size)
+
+        let current = (size > limit).then(|| estimate.exact().unwrap_or_else(|| self.encode().len()));
+        if let Some(current) = current.filter(|current| size > *current) {
+            self.estimate.set(estimate.with_measurement(current).with_refusal(now));
+            return Some(size);
+        }
+
+        // The join adds the length again.
+        self.estimate.set(estimate.with_measurement(size.saturating_sub(length)));
+        None
+    }
+
+    fn size_of(&self, delta: &AnyState, bytes: usize) -> DeltaSize {
+        DeltaSize { bytes, deleted: self.state.characters_deleted_by(delta).unwrap_or(usize::MAX) }
     }
 }
 

@@ -7,12 +7,14 @@
 //! Sites that create a key concurrently each begin a generation, and readers see the join of all. They stay
 //! separate, because a removal may have seen only some of them.
 //!
-//! - `measured.rs`: a state with its size. `recent.rs`: the latest deltas, for readers that follow a key.
+//! - `measured.rs`: a state with its size. `estimate.rs`: when that size is measured for a limit.
+//! - `recent.rs`: the latest deltas, for readers that follow a key.
 //! - `dispute.rs`: two contents under one id, after clients have shared a writer ID.
 //! - `writes.rs`: joins, copies and dumps. `commands.rs`: `QUIPU.STATE`.
 
 pub(crate) mod commands;
 mod dispute;
+mod estimate;
 mod measured;
 mod recent;
 #[cfg(test)]
@@ -127,7 +129,7 @@ impl Generations {
 
     fn join_delta(&mut self, bytes: &[u8], author: &Author<'_>) {
         let Some(delta) = self.decode_for(bytes, author) else { return };
-        self.dispute.note_delta(self.visible().is_some_and(|visible| visible.disputes(&delta)));
+        self.dispute.note_delta(self.visible().is_some_and(|visible| visible.disputes_delta(&delta)));
         self.seen_by(author).for_each(|content| content.merge(&delta));
         if let Some(recent) = self.recent.get_mut() {
             recent.push(bytes);

@@ -43,7 +43,7 @@ pub(super) fn join_state(
     };
     news.drop_deleted_text();
     let encoded = news.encode();
-    if let Some(size) = current.excess(&news, encoded.len(), limit) {
+    if let Some(size) = current.excess(&news, encoded.len(), limit, store.now()) {
         return Err(too_large(size, limit));
     }
     write(store, key, StateChange::Join(Bytes::new(&encoded)));
@@ -82,7 +82,7 @@ pub(super) fn refusal(what: &str, error: &AnyError) -> ErrorReply {
 }
 
 fn too_large(size: usize, limit: usize) -> ErrorReply {
-    format!("TOOLARGE the state would take {size} bytes, and the limit is {limit}").into()
+    format!("TOOLARGE the state would take about {size} bytes, and the limit is {limit}").into()
 }
 
 fn require_format(store: &Store) -> Result {
