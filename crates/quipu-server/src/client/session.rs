@@ -320,6 +320,14 @@ impl Session {
         Ok(())
     }
 
+    /// Leaves a channel that [`Self::subscribe`] has joined.
+    pub(crate) fn unsubscribe(&mut self, server: &mut Server, channel: &[u8]) {
+        let call = SubscriptionCall { kind: TopicKind::Channel, joins: false, names: &[channel] };
+        // Only joining can be refused.
+        let _ = self.subscriptions.change(server, call, true, &mut Writer::default());
+        self.show_state();
+    }
+
     /// Returns the shard of a range for a command. The client's replies then wait for its WAL.
     #[inline]
     pub(super) fn use_shard<'a>(

@@ -38,6 +38,7 @@ pub(super) struct Endpoint {
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
     pub(super) output: fn(&mut SchemaGenerator) -> Schema,
     pub(super) media: &'static str,
+    headers: &'static [(&'static str, &'static str)],
     start: Arc<HttpHandler>,
 }
 
@@ -62,6 +63,11 @@ impl HttpCall {
             id: request.headers().get("idempotency-key").map(|id| id.as_bytes().to_vec()),
             grant: request.extensions().get().cloned().expect("the connection adds it"),
         }
+    }
+
+    /// Describes a request that has no path of its own.
+    pub(super) const fn without_path(caller: CallerHandle, grant: Option<Arc<Grant>>) -> Self {
+        Self { caller, parts: Vec::new(), id: None, grant }
     }
 
     pub(super) fn id(&self) -> Option<&[u8]> {
@@ -128,6 +134,8 @@ impl HttpCall {
 pub(super) trait Answer: Send {
     /// The media type of the body. Empty if there is no body.
     const MEDIA: &'static str;
+    /// Further headers, with their names in lower case.
+    const HEADERS: &'static [(&'static str, &'static str)] = &[];
     /// The type whose schema describes the body.
     type Content: JsonSchema;
 
@@ -188,6 +196,7 @@ impl Endpoint {
             input: I::json_schema,
             output: SchemaGenerator::subschema_for::<O::Content>,
             media: O::MEDIA,
+            headers: O::HEADERS,
             start: Arc::new(start),
         }
     }
@@ -213,6 +222,9 @@ impl Endpoint {
         } else {
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(self.media));
         }
+        for (name, value) in self.headers {
+            response.headers_mut().insert(*name, HeaderValue::from_static(value));
+        }
         Ok(response)
     }
 }
@@ -224,7 +236,11 @@ fn parse_input<I: DeserializeOwned>(request: &Request) -> Result<I, Problem> {
     }
     // The connection has put the whole body into the extensions.
     let body = request.extensions().get::<Bytes>().filter(|body| !body.trim_ascii().is_empty());
-    serde_json::from_slice(body.map_or(b"{}", |body| body)).map_err(|error| invalid(&error))
+    parse_json(body.map_or(b"{}", |body| body))
+}
+
+pub(super) fn parse_json<I: DeserializeOwned>(body: &[u8]) -> Result<I, Problem> {
+    serde_json::from_slice(body).map_err(|error| invalid(&error))
 }
 
 fn invalid(error: &serde_json::Error) -> Problem {
@@ -254,7 +270,7 @@ fn query(uri: &Uri) -> Value {
     Value::Object(map)
 }
 
-fn decode(text: &str) -> Vec<u8> {
+pub(super) fn decode(text: &str) -> Vec<u8> {
     percent_decode_str(text).collect()
 }
 

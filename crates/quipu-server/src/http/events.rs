@@ -2,6 +2,7 @@
 //!
 //! This file checks a request, and `watch.rs` sends its events.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use axum::body::{Body, Bytes};
@@ -9,24 +10,23 @@ use axum::http::{Method, StatusCode};
 use futures_util::stream::poll_fn;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
-use tokio::sync::mpsc::{self, Receiver};
+use tokio::sync::mpsc::{self, Receiver, Sender};
+use tokio::sync::oneshot;
 
-use super::caller::HttpClient;
+use super::caller::{CallerHandle, HttpClient};
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::Text;
 use super::permits::admit_requests;
 use super::prefixes::require_prefixes;
 use super::problem::Problem;
 use super::sources::random_name;
-use super::watch::{AnyEvent, OpenStream, Watch};
+use super::unsent::Subject;
+use super::watch::{AnyEvent, Framing, Interest, MAX_KEYS, Watch, WatchUpdate};
 
 const MAX_SOURCES: usize = 100;
 
-/// The maximum number of keys in a stream of a client with a token.
-const MAX_KEYS: usize = 1000;
-
 /// The number of a stream's keys that count as one request for the rate of a client.
-const KEYS_PER_REQUEST: usize = 10;
+pub(super) const KEYS_PER_REQUEST: usize = 10;
 
 /// The keys to follow.
 #[derive(Deserialize, JsonSchema)]
@@ -56,6 +56,42 @@ pub(super) struct Keys {
     #[serde(default)]
     #[schemars(with = "String")]
     client: Text,
+    /// For states, the `cursor` of their last event in an earlier stream. If this is present, events of states
+    /// have a `cursor`.
+    cursors: Option<BTreeMap<String, String>>,
+}
+
+impl Keys {
+    pub(super) fn subjects(self) -> BTreeSet<Subject> {
+        let values = self.key.into_iter().map(|key| Subject::Value(key.0));
+        let states = self.state.into_iter().map(|key| Subject::State(key.0));
+        let presences = self.presence.into_iter().map(|key| Subject::Presence(key.0));
+        values.chain(states).chain(presences).collect()
+    }
+
+    /// Checks the keys that a channel adds.
+    pub(super) async fn for_socket(self, call: &HttpCall) -> Result<Interest, Problem> {
+        if !self.prefix.is_empty() || self.cursors.is_some() {
+            let detail = "a socket has no `prefix` or `cursors`";
+            return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "use /v1/events"));
+        }
+        check(call, &self).await?;
+        self.into_interest()
+    }
+
+    fn into_interest(mut self) -> Result<Interest, Problem> {
+        let name = |name: &Text| random_name(&name.0).map(str::to_owned);
+        let client = if self.presence.is_empty() { String::new() } else { name(&self.client)? };
+        let sources: Vec<String> = self.source.iter().map(name).collect::<Result<_, _>>()?;
+
+        let mut known = self.cursors.take().unwrap_or_default();
+        let mut cursor_of =
+            |key: &Text| Some((key.0.clone(), known.remove(str::from_utf8(&key.0).ok()?)?.into()));
+        let cursors = self.state.iter().filter_map(&mut cursor_of).collect();
+
+        let sources = (!sources.is_empty()).then_some(sources);
+        Ok(Interest { subjects: self.subjects(), sources, client, cursors })
+    }
 }
 
 fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text>, D::Error> {
@@ -72,14 +108,24 @@ fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text
 }
 
 /// A stream of events.
-pub(super) struct EventStream(Receiver<Bytes>);
+pub(super) struct EventStream {
+    events: Receiver<Bytes>,
+    /// The watch lasts as long as this does.
+    updates: Sender<WatchUpdate>,
+}
 
 impl Answer for EventStream {
     const MEDIA: &'static str = "text/event-stream";
+    // Without it, nginx holds events back until its buffer is full.
+    const HEADERS: &'static [(&'static str, &'static str)] = &[("x-accel-buffering", "no")];
     type Content = AnyEvent;
 
-    fn body(mut self) -> Body {
-        Body::from_stream(poll_fn(move |cx| self.0.poll_recv(cx).map(|event| event.map(Ok::<_, Infallible>))))
+    fn body(self) -> Body {
+        let Self { mut events, updates } = self;
+        Body::from_stream(poll_fn(move |cx| {
+            let _owned = &updates;
+            events.poll_recv(cx).map(|event| event.map(Ok::<_, Infallible>))
+        }))
     }
 }
 
@@ -91,31 +137,44 @@ pub(super) fn endpoints() -> [Endpoint; 2] {
         .map(|(method, about)| Endpoint::new(method, "/v1/events", about, begin))
 }
 
-async fn begin(call: HttpCall, keys: Keys) -> Result<EventStream, Problem> {
+async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
+    if keys.key.len() + keys.prefix.len() + keys.state.len() + keys.presence.len() == 0 {
+        let cure = "add `?key=KEY` or `?prefix=PREFIX`";
+        return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));
+    }
     check(&call, &keys).await?;
-    let name = |name: &Text| random_name(&name.0).map(str::to_owned);
-    let bytes = |texts: Vec<Text>| texts.into_iter().map(|text| text.0).collect();
-    let (events, stream) = mpsc::channel(1);
-    let watch = Watch {
-        client: if keys.presence.is_empty() { String::new() } else { name(&keys.client)? },
-        sources: keys.source.iter().map(name).collect::<Result<_, _>>()?,
-        keys: bytes(keys.key),
-        prefixes: bytes(keys.prefix),
-        states: bytes(keys.state),
-        presence: bytes(keys.presence),
-        grant: call.grant(),
-        events,
-    };
-    let (admit, admitted) = tokio::sync::oneshot::channel();
-    let job = call.caller.submit(async |caller| match OpenStream::admit(caller, watch.grant.as_deref()) {
-        Ok(_open) => {
+
+    let (sender, events) = mpsc::channel(1);
+    let (updates, receiver) = mpsc::channel(1);
+    let has_cursors = keys.cursors.is_some();
+    if has_cursors {
+        // The states may be unchanged, and the reader must still see that its stream works.
+        let _ = sender.try_send(Bytes::from_static(b":\n\n"));
+    }
+
+    let framing = Framing::ServerSent { has_cursors };
+    let mut watch = Watch::new(call.grant(), framing, sender, receiver);
+    watch.prefixes = keys.prefix.drain(..).map(|prefix| prefix.0).collect();
+
+    // The queue has room, and `check` has counted the keys.
+    let _ = updates.try_send(WatchUpdate::Add(keys.into_interest()?, oneshot::channel().0));
+    drop(start(&call.caller, watch).await?);
+    Ok(EventStream { events, updates })
+}
+
+/// Starts a watch, which occupies the caller. The receiver completes when the watch has ended.
+pub(super) async fn start(caller: &CallerHandle, watch: Watch) -> Result<oneshot::Receiver<()>, Problem> {
+    let (admit, admitted) = oneshot::channel();
+    let job = caller.submit(async |caller| match watch.admit(caller) {
+        Ok(watcher) => {
             let _ = admit.send(Ok(()));
-            watch.follow(caller).await;
+            watcher.follow(caller).await;
         }
         Err(problem) => _ = admit.send(Err(problem)),
     });
-    drop(job.await);
-    admitted.await.unwrap_or(Ok(())).map(|()| EventStream(stream))
+
+    let end = job.await;
+    admitted.await.unwrap_or(Ok(())).map(|()| end)
 }
 
 /// Refuses a request as a whole. A key that a token may not read gets an event instead, because a page has
@@ -123,10 +182,6 @@ async fn begin(call: HttpCall, keys: Keys) -> Result<EventStream, Problem> {
 async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     let Keys { key, prefix, source, state, presence, .. } = keys;
     let count = key.len() + prefix.len() + state.len() + presence.len();
-    if count == 0 {
-        let cure = "add `?key=KEY` or `?prefix=PREFIX`";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));
-    }
     let has_token = call.grant().is_some();
     if source.len() > MAX_SOURCES || has_token && count > MAX_KEYS {
         let detail = format!("a stream may have {MAX_SOURCES} sources, and with a token {MAX_KEYS} keys");

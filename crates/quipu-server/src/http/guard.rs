@@ -63,6 +63,10 @@ pub(super) struct Clearance {
     pub(super) max_body: Option<usize>,
 }
 
+/// The extension of a request that an earlier one has already counted for the client's rate.
+#[derive(Clone, Copy)]
+pub(super) struct Prepaid;
+
 /// The ratio of a token's largest body to its largest key. A state is sent in base64, with deleted text.
 const BODY_PER_KEY_SIZE: usize = 4;
 
@@ -72,24 +76,13 @@ const MIN_BODY_LIMIT: usize = 64 << 10;
 impl Rules {
     /// Checks a request, and logs in.
     pub(super) async fn admit(&self, request: &Request, caller: &CallerHandle) -> Result<Clearance, Problem> {
-        let headers = request.headers();
-        let host = text(headers, &HOST).or_else(|| request.uri().authority().map(Authority::as_str));
-        let host = host.unwrap_or_default();
-        if let Some(origin) = text(headers, &ORIGIN)
-            && !self.allows(origin)
-            && origin.split_once("://").is_none_or(|(_, name)| !name.eq_ignore_ascii_case(host))
-        {
-            return Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                format!("pages of `{origin}` may not use this server"),
-                "allow the origin with --http-origin",
-            ));
-        }
+        self.check_origin(request)?;
+        let (headers, host) = (request.headers(), host_of(request));
         if OPEN.contains(&request.uri().path()) {
             return Ok(Clearance::default());
         }
         if let Some(token) = self.token_in(request) {
-            return self.admit_token(token, request.uri().path(), caller).await;
+            return self.admit_token(token, request, caller).await;
         }
         let needs_name = if self.is_for_metrics {
             self.is_local
@@ -115,6 +108,21 @@ impl Rules {
         ))
     }
 
+    /// Refuses a page of another origin, unless that is allowed.
+    pub(super) fn check_origin(&self, request: &Request) -> Result<(), Problem> {
+        let Some(origin) = text(request.headers(), &ORIGIN) else { return Ok(()) };
+        let is_own =
+            origin.split_once("://").is_some_and(|(_, name)| name.eq_ignore_ascii_case(host_of(request)));
+        if is_own || self.allows(origin) {
+            return Ok(());
+        }
+        Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            format!("pages of `{origin}` may not use this server"),
+            "allow the origin with --http-origin",
+        ))
+    }
+
     /// Returns the token in the header `Authorization` or in the query, since `EventSource` sends no headers.
     fn token_in<'a>(&self, request: &'a Request) -> Option<&'a str> {
         let header = text(request.headers(), &AUTHORIZATION).and_then(|header| header.split_once(' '));
@@ -135,16 +143,21 @@ impl Rules {
     async fn admit_token(
         &self,
         token: &str,
-        path: &str,
+        request: &Request,
         caller: &CallerHandle,
     ) -> Result<Clearance, Problem> {
         let grant = Arc::new(Grant::verify(token, &self.token_secrets, clock::wall() / 1000)?);
+        let path = request.uri().path();
         if !path.starts_with("/v1/") || path == "/v1/commands" {
             return Err(Problem::of_reply("NOPERM the token does not allow this path"));
         }
+
+        let is_prepaid = request.extensions().get::<Prepaid>().is_some();
         let clearance = caller.perform(async move |caller| {
             let server = &mut *caller.server.borrow_mut();
-            admit_requests(server, &grant, 1)?;
+            if !is_prepaid {
+                admit_requests(server, &grant, 1)?;
+            }
             caller.session.reset(server);
             caller.session.out().is_resp3 = true;
             caller.session.log_in(DEFAULT.to_owned());
@@ -174,6 +187,11 @@ impl Rules {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         }
     }
+}
+
+fn host_of(request: &Request) -> &str {
+    let authority = || request.uri().authority().map(Authority::as_str);
+    text(request.headers(), &HOST).or_else(authority).unwrap_or_default()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {

@@ -3,11 +3,13 @@
 //! Each connection has a [client](caller) of its own in the server, which runs its requests. `axum` needs
 //! futures that can change threads, and the store cannot, so requests reach that client by a channel.
 //!
+//! - `gateway.rs`: the way of a request. `socket/`: requests and events on a WebSocket.
 //! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: endpoints and their requests. `json.rs`, `problem.rs`: replies and errors as JSON.
 //! - `token.rs`: signed tokens. `permits.rs`: their commands and limits.
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
-//!   `openapi.rs`: the endpoints. `watch.rs`: a stream of events. `values.rs`: the event of a key.
+//!   `openapi.rs`: the endpoints.
+//! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
 //! - `source_part.rs`: the transactions of an outbox. `refusals.rs`: the errors that its retry gets again.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch.
 //!
@@ -19,6 +21,7 @@ mod commands;
 mod data_types;
 mod endpoint;
 mod events;
+mod gateway;
 mod guard;
 mod json;
 mod openapi;
@@ -27,44 +30,46 @@ mod prefixes;
 mod presence;
 mod problem;
 mod refusals;
+mod socket;
 mod source_part;
 mod sources;
 mod states;
 mod status;
 mod timeouts;
 mod token;
+mod unsent;
 mod values;
 mod watch;
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::header::ORIGIN;
-use axum::http::{Method, Response, StatusCode};
+use axum::extract::Request;
+use axum::http::Response;
 use axum::response::IntoResponse;
-use futures_util::FutureExt;
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::join;
+use tokio::io::{Join, join};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tower_service::Service as _;
 
 use self::caller::{CallerHandle, HttpClient};
 use self::endpoint::Endpoint;
-use self::guard::{Clearance, Rules};
-use self::problem::{ErrorCode, Problem};
-use self::timeouts::{TimedWriter, read_body};
+use self::gateway::Gateway;
+use self::guard::Rules;
+use self::timeouts::TimedWriter;
 pub use self::token::{Claims, MIN_TOKEN_SECRET};
 use crate::config::network::Http;
 use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};
-use crate::registry::{Buffer, Buffers, Client};
+use crate::registry::{Buffers, Client};
 use crate::server::ServerHandle;
 use crate::tasks::{Boxed, block_on, isolate, poll_until, spawn};
 
@@ -79,7 +84,7 @@ const FULL: &[u8] =
 pub(crate) struct HttpListener {
     listener: TcpListener,
     router: Router,
-    rules: Rules,
+    rules: Rc<Rules>,
 }
 
 fn endpoints() -> Vec<Endpoint> {
@@ -118,7 +123,11 @@ pub(crate) async fn listen(
             is_local: address.ip().is_loopback(),
             token_secrets: http.token_secrets.clone(),
         };
-        listeners.push(HttpListener { listener, router: endpoint::router(&endpoints), rules });
+        listeners.push(HttpListener {
+            listener,
+            router: endpoint::router(&endpoints),
+            rules: Rc::new(rules),
+        });
     }
     Ok((listeners, lines))
 }
@@ -147,21 +156,20 @@ impl HttpListener {
             return server.borrow_mut().global.clients.remove(&client);
         };
         let (handle, jobs) = CallerHandle::channel();
-        let respond = |request: hyper::Request<Incoming>| -> Responding {
-            let response = Rc::clone(&self).respond(request, handle.clone(), Rc::clone(&client), limit);
-            let server = Rc::clone(&server);
-            Box::pin(response.map(move |response| {
-                if let Some(ErrorCode(code)) = response.extensions().get() {
-                    server.borrow_mut().http.note_error(code);
-                }
-                Ok(response)
-            }))
+        let gateway = Gateway {
+            server: Rc::clone(&server),
+            router: self.router.clone(),
+            rules: Rc::clone(&self.rules),
+            caller: handle,
+            client: Rc::clone(&client),
+            timeout: limit,
         };
+
         let mut caller = HttpClient::new(Rc::clone(&server), &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
         let must_finish = Rc::clone(&caller.must_finish);
         let conversation = async {
-            converse(reader, writer, limit, &respond).await;
+            serve_connection(reader, writer, &gateway).await;
             poll_until(limit, &mut || !must_finish.get()).await;
         };
         let has_panicked = tokio::select! {
@@ -174,39 +182,33 @@ impl HttpListener {
         }
         caller.session.close(&mut caller.server.borrow_mut());
     }
+}
 
-    async fn respond(
-        self: Rc<Self>,
-        request: hyper::Request<Incoming>,
-        caller: CallerHandle,
-        client: Rc<Client>,
-        timeout: Duration,
-    ) -> Response<Body> {
-        let buffers = &client.buffers;
-        let request = request.map(Body::new);
-        let origin = request.headers().get(ORIGIN).cloned();
-        let has_body = request.method() != Method::HEAD;
-        let route = async {
-            if Rules::is_preflight(&request) {
-                return Ok(StatusCode::NO_CONTENT.into_response());
+/// Answers the requests of a connection, and serves its WebSocket if it asks for one.
+async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Gateway) {
+    let socket_headers = Cell::new(None);
+    let respond = |request: Request| -> Responding {
+        if request.uri().path() != socket::PATH || gateway.rules.is_for_metrics {
+            let gateway = gateway.clone();
+            return Box::pin(async move { Ok(gateway.respond(request).await) });
+        }
+
+        // Browsers apply no CORS to a WebSocket, so this check is the only one.
+        let handshake = gateway.rules.check_origin(&request).and_then(|()| socket::handshake(&request));
+        let response = match handshake {
+            Ok((response, headers)) => {
+                socket_headers.set(Some(headers));
+                response
             }
-            let Clearance { grant, max_body } = self.rules.admit(&request, &caller).await?;
-            let (mut head, body) = request.into_parts();
-            head.extensions.insert(read_body(body, max_body, timeout, buffers).await?);
-            head.extensions.insert(grant);
-            head.extensions.insert(caller);
-            let Ok(response) =
-                self.router.clone().call(hyper::Request::from_parts(head, Body::empty())).await;
-            Ok(response)
+            Err(problem) => problem.into_response(),
         };
-        let mut response = route.await.unwrap_or_else(Problem::into_response);
-        buffers.set(Buffer::Input, 0);
-        buffers.set(Buffer::Output, 0);
-        // A stream has no size, but may have counted its first event already.
-        let size = usize::try_from(response.body().size_hint().lower()).unwrap_or(0);
-        buffers.set(Buffer::Response, if has_body { buffers.get(Buffer::Response) + size } else { 0 });
-        self.rules.add_headers(origin, response.headers_mut());
-        response
+        Box::pin(async { Ok(response) })
+    };
+
+    let (stream, unread) = converse(reader, writer, gateway.timeout, &respond).await;
+    if let Some(headers) = socket_headers.take() {
+        // The box keeps this large future out of the connections that never need it.
+        Box::pin(socket::serve(stream, unread, headers, gateway)).await;
     }
 }
 
@@ -223,9 +225,7 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
             let (socket, _) = accept(&listener).await;
             let router = router.clone();
             spawn(async move {
-                let respond = |request: hyper::Request<Incoming>| -> Responding {
-                    Box::pin(router.clone().call(request.map(Body::new)))
-                };
+                let respond = |request: Request| -> Responding { Box::pin(router.clone().call(request)) };
                 let (reader, writer) = plain(socket);
                 let buffers = Buffers::default();
                 converse(reader, TimedWriter::new(writer, TIMEOUT, &buffers), TIMEOUT, &respond).await;
@@ -236,16 +236,22 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
 
 type Responding = Boxed<'static, Result<Response<Body>, Infallible>>;
 
-/// Answers the requests of one connection until it ends, or the next request's head exceeds `timeout`.
-async fn converse(
+/// Answers the requests of one connection until it ends or switches protocols, or the next request's head
+/// exceeds `timeout`. Returns the connection, and the bytes that were read behind the last request.
+async fn converse<'a>(
     reader: ReadEnd,
-    writer: TimedWriter<'_>,
+    writer: TimedWriter<'a>,
     timeout: Duration,
-    respond: &dyn Fn(hyper::Request<Incoming>) -> Responding,
-) {
+    respond: &dyn Fn(Request) -> Responding,
+) -> (Join<ReadEnd, TimedWriter<'a>>, Vec<u8>) {
     let mut builder = http1::Builder::new();
     // Without `writev`, hyper copies a response into a buffer of up to twice its size, which no limit counts.
     builder.timer(TokioTimer::new()).header_read_timeout(timeout).writev(true);
+    let service = service_fn(|request: hyper::Request<Incoming>| respond(request.map(Body::new)));
+    let mut connection = builder.serve_connection(TokioIo::new(join(reader, writer)), service);
+
     // An error of one connection has no effect on others.
-    let _ = builder.serve_connection(TokioIo::new(join(reader, writer)), service_fn(respond)).await;
+    let _ = (&mut connection).await;
+    let parts = connection.into_parts();
+    (parts.io.into_inner(), parts.read_buf.to_vec())
 }

@@ -104,7 +104,6 @@ impl Attendance {
         client: &str,
         grant: Option<&Grant>,
     ) -> Result<Self, String> {
-        grant.map_or(Ok(()), |grant| grant.require(Right::Read, key))?;
         let server = &mut *caller.server.borrow_mut();
         caller.session.subscribe(server, &channel_of(key))?;
         let user = grant.and_then(|grant| grant.claims().user.clone());
@@ -115,8 +114,17 @@ impl Attendance {
         Ok(attendance)
     }
 
+    /// Ends the presence while the stream goes on.
+    pub(super) fn end(self, caller: &mut HttpClient) {
+        caller.session.unsubscribe(&mut caller.server.borrow_mut(), &channel_of(&self.key));
+    }
+
+    pub(super) fn announce_again(&self) {
+        self.announce(&mut self.server.borrow_mut(), PresenceNews::Joined { joined: true });
+    }
+
     fn account(&self) -> Account {
-        Account::Presence(self.client.clone(), self.key.clone())
+        Account::Presence { user: self.user.clone(), client: self.client.clone(), key: self.key.clone() }
     }
 
     fn announce(&self, server: &mut Server, news: PresenceNews) {

@@ -128,6 +128,11 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, format!("there is no such {what}"), "create it with PUT or POST")
     }
 
+    /// Describes the error reply to a client beyond `maxclients`.
+    pub(super) fn too_many_clients(error: &str) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, error, "try again soon, or raise --maxclients")
+    }
+
     /// Asks for the password.
     pub(super) fn no_password() -> Self {
         Self::new(StatusCode::UNAUTHORIZED, "this server requires a password", PASSWORD)

@@ -1,6 +1,7 @@
 //! `/v1/states`: states of the library, which a client synchronizes in both directions.
 
 use axum::http::Method;
+use quipu_crdt::dynamic::{AnyError, AnyState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,6 +16,8 @@ use crate::net::resp::encode;
 
 const STATE: &str = "/v1/states/{key}";
 const COMMAND: &[u8] = b"QUIPU.STATE";
+
+const MAX_DELTAS: usize = 1000;
 
 pub(super) fn endpoints() -> [Endpoint; 3] {
     const EXCHANGE: &str = "Synchronize a state of quipu-crdt: merge a delta, and get what a version lacks.";
@@ -49,6 +52,9 @@ pub(super) fn value_of(json: &[u8]) -> Value {
 struct Offer {
     /// A delta or a whole state to merge.
     delta: Option<Base64>,
+    /// Up to 1,000 further deltas, from a client that cannot join them itself. All are merged, or none.
+    #[serde(default)]
+    deltas: Vec<Base64>,
     /// The client's version, if it wants what it lacks. An empty one asks for everything.
     version: Option<Base64>,
     /// The generation from an earlier response. If that state was removed, the status is 410.
@@ -56,6 +62,9 @@ struct Offer {
     /// True if even an empty delta creates a missing key. The client then has a generation for its first upload.
     #[serde(default)]
     create: bool,
+    /// True if only the type of `deltas` counts. With `create`, a client that cannot make an empty state gets one.
+    #[serde(default)]
+    empty: bool,
 }
 
 /// The server's half of an exchange.
@@ -73,8 +82,13 @@ struct Exchanged {
     version: Option<Base64>,
 }
 
-async fn exchange(call: HttpCall, offer: Offer) -> Result<Json<Exchanged>, Problem> {
+async fn exchange(call: HttpCall, mut offer: Offer) -> Result<Json<Exchanged>, Problem> {
     call.require(Right::Read, call.key())?;
+    if !offer.deltas.is_empty() {
+        call.require(Right::Write, call.key())?;
+        offer.join_deltas()?;
+    }
+
     let (key, grant) = (call.key().to_vec(), call.grant());
     let exchanged = call.caller.perform(async move |caller| {
         if let Some(grant) = grant.filter(|_| offer.delta.is_some()) {
@@ -86,6 +100,26 @@ async fn exchange(call: HttpCall, offer: Offer) -> Result<Json<Exchanged>, Probl
 }
 
 impl Offer {
+    /// Replaces `deltas` and `delta` by their join.
+    fn join_deltas(&mut self) -> Result<(), Problem> {
+        if self.deltas.len() > MAX_DELTAS {
+            return Err(Problem::of_reply(&format!("TOOLARGE a request may have {MAX_DELTAS} deltas")));
+        }
+
+        let refusal =
+            |error: AnyError| Problem::of_reply(&format!("BADSTATE the deltas cannot be joined: {error}"));
+        let mut joined: Option<AnyState> = None;
+        for delta in self.deltas.drain(..).chain(self.delta.take()) {
+            let delta = AnyState::decode(&delta.0).map_err(refusal)?;
+            match &mut joined {
+                Some(joined) => _ = joined.join(&delta).map_err(refusal)?,
+                None => joined = Some(delta),
+            }
+        }
+        self.delta = joined.map(|state| Base64(if self.empty { state.empty() } else { state }.encode()));
+        Ok(())
+    }
+
     async fn run(&self, caller: &mut HttpClient, key: &[u8]) -> Result<Exchanged, Problem> {
         let known = self.generation.as_ref().map(String::as_bytes);
         let generation =

@@ -17,7 +17,7 @@ use crate::net::stream::WriteEnd;
 use crate::registry::{Buffer, Buffers};
 
 /// The maximum size of a request's body, in bytes.
-const MAX_BODY: usize = 64 << 20;
+pub(super) const MAX_BODY: usize = 64 << 20;
 
 /// The maximum number of JSON values in a body. A value of two bytes takes about a hundred once it is parsed.
 const MAX_VALUES: usize = 2_000_000;
@@ -50,19 +50,31 @@ pub(super) async fn read_body(
             Problem::new(StatusCode::BAD_REQUEST, detail, "send as many bytes as Content-Length says")
         })?;
         let data = frame.data_ref().map_or(&[][..], |data| data);
-        if let Some(max) = max_body.filter(|max| bytes.len() + data.len() > *max) {
-            return Err(Problem::of_reply(&format!("TOOLARGE with a token, a body may have {max} bytes")));
-        }
-        if bytes.len() + data.len() > MAX_BODY {
-            return Err(too_large(format!("the body has more than {MAX_BODY} bytes")));
-        }
+        check_size(bytes.len() + data.len(), max_body)?;
         bytes.extend_from_slice(data);
         buffers.set(Buffer::Input, bytes.len());
     }
-    if count_values(&bytes) > MAX_VALUES {
+    check_body(&bytes, max_body)?;
+    Ok(bytes.into())
+}
+
+/// Refuses a body that is too large, or would be once it is parsed.
+pub(super) fn check_body(body: &[u8], max_body: Option<usize>) -> Result<(), Problem> {
+    check_size(body.len(), max_body)?;
+    if count_values(body) > MAX_VALUES {
         return Err(too_large(format!("the body has more than {MAX_VALUES} values")));
     }
-    Ok(bytes.into())
+    Ok(())
+}
+
+fn check_size(size: usize, max_body: Option<usize>) -> Result<(), Problem> {
+    if let Some(max) = max_body.filter(|max| size > *max) {
+        return Err(Problem::of_reply(&format!("TOOLARGE with a token, a body may have {max} bytes")));
+    }
+    if size > MAX_BODY {
+        return Err(too_large(format!("the body has more than {MAX_BODY} bytes")));
+    }
+    Ok(())
 }
 
 fn too_large(detail: String) -> Problem {

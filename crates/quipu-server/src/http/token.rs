@@ -13,6 +13,9 @@ pub const MIN_TOKEN_SECRET: usize = 32;
 /// The only value of the claim `aud` that is accepted.
 const AUDIENCE: &str = "quipu";
 
+/// The seconds by which the signer's clock may be ahead. Many JWT libraries set `nbf` to their own time.
+const NOT_BEFORE_LEEWAY: u64 = 60;
+
 /// The claims of a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claims {
@@ -122,8 +125,11 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
     if expires <= now {
         return Err(format!("EXPIRED the token expired {} seconds ago", now - expires));
     }
-    if !claims["nbf"].is_null() && time("nbf")? > now {
-        return Err("BADTOKEN the token is not valid yet (`nbf`)".into());
+    if !claims["nbf"].is_null() && time("nbf")? > now + NOT_BEFORE_LEEWAY {
+        return Err(
+            "BADTOKEN the token is not valid yet (`nbf`): compare the clocks of its signer and this server"
+                .into(),
+        );
     }
     let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
     if !claims["aud"].is_null() && audiences.iter().all(|audience| audience != AUDIENCE) {
@@ -186,7 +192,7 @@ mod tests {
             (json!([]), "`exp`"),
             (json!({ "exp": 1000 }), "EXPIRED"),
             (json!({ "exp": 1_800_000_000_000_u64 }), "in seconds"),
-            (json!({ "exp": 2000, "nbf": 1001 }), "not valid yet"),
+            (json!({ "exp": 2000, "nbf": 1061 }), "not valid yet"),
             (json!({ "exp": 2000, "aud": "billing" }), "`aud`"),
             (json!({ "exp": 2000, "read": "a" }), "`read`"),
             (json!({ "exp": 2000, "write": [1] }), "`write`"),
@@ -194,7 +200,7 @@ mod tests {
         ] {
             assert!(verify(&token(&claims)).unwrap_err().contains(error), "{claims}");
         }
-        assert!(verify(&token(&json!({ "exp": 2000.5, "nbf": 1000, "aud": ["a", "quipu"] }))).is_ok());
+        assert!(verify(&token(&json!({ "exp": 2000.5, "nbf": 1060, "aud": ["a", "quipu"] }))).is_ok());
     }
 
     #[test]

@@ -1,43 +1,51 @@
-//! The sending of events to one reader.
-//!
-//! Only the names of changed keys wait for a slow reader. Their values are read when they can be sent, so a
-//! reader that lags misses intermediate values and no final one.
+//! The sending of events to one reader: a stream of server-sent events, or a channel of a WebSocket.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::pin::pin;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
+use axum::http::StatusCode;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;
-use tokio::sync::mpsc::{self, Sender};
+use tokio::sync::mpsc::{self, Receiver, Sender};
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::caller::HttpClient;
-use super::json::{Reply, Text};
+use super::json::Text;
 use super::presence::{self, Attendance, PresenceEvent};
 use super::problem::Problem;
 use super::states::{self, StateNews};
 use super::token::{Grant, Right};
-use super::values::{Event, MAX_ENTRIES, Reading, read_key};
+use super::unsent::{Subject, Unsent};
+use super::values::{Event, Reading, read_key};
 use crate::clock;
 use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::{Buffer, Push};
 use crate::server::ServerHandle;
 use crate::server::quotas::Account;
 
-/// Maximum bytes of names and messages that wait for a reader. Beyond it, the stream ends, and the reader
-/// begins anew.
-const MAX_BACKLOG: usize = 8 << 20;
+/// Time from the last event to a keepalive. Many proxies close a silent connection after a minute.
+pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Bytes that a waiting name takes beside its length.
-const KEY_OVERHEAD: usize = 64;
+/// The size at which events or replies are sent without waiting for further ones, in bytes.
+pub(super) const CHUNK: usize = 16 << 10;
 
-/// Time from the last event to a keepalive comment. Many proxies close a silent connection after a minute.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// The number of keys that are read for one chunk, after which other clients get their turn.
+const READS_PER_CHUNK: usize = 250;
+
+/// The maximum number of keys of a reader with a token.
+pub(super) const MAX_KEYS: usize = 1000;
+
+/// The time for which a channel keeps its keys after its token has expired.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The data of an event.
 #[derive(Serialize, JsonSchema)]
@@ -49,6 +57,9 @@ pub(super) enum AnyEvent {
         state: Text,
         #[serde(flatten)]
         news: StateNews,
+        /// The place in the state's deltas after this event, if the request has `cursors`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cursor: Option<Text>,
     },
     #[expect(dead_code, reason = "these events arrive encoded, and the variant describes them")]
     Presence(PresenceEvent),
@@ -65,14 +76,14 @@ pub(super) enum AnyEvent {
 }
 
 /// A stream that counts for the metrics and for its client's limit, until it is dropped.
-pub(super) struct OpenStream {
+struct OpenStream {
     server: ServerHandle,
     account: Option<Account>,
 }
 
 impl OpenStream {
     /// Counts a new stream. Fails if its client has too many.
-    pub(super) fn admit(caller: &HttpClient, grant: Option<&Grant>) -> Result<Self, Problem> {
+    fn admit(caller: &HttpClient, grant: Option<&Grant>) -> Result<Self, Problem> {
         let account = grant.map(|grant| Account::Client(grant.client().to_owned()));
         let open = Self { server: Rc::clone(&caller.server), account: account.clone() };
         let mut server = caller.server.borrow_mut();
@@ -98,99 +109,102 @@ impl Drop for OpenStream {
     }
 }
 
-/// The subjects of a reader, and the channel to it.
-pub(super) struct Watch {
-    pub(super) keys: BTreeSet<Vec<u8>>,
-    pub(super) prefixes: BTreeSet<Vec<u8>>,
-    pub(super) states: BTreeSet<Vec<u8>>,
-    pub(super) presence: BTreeSet<Vec<u8>>,
-    pub(super) sources: Vec<String>,
+/// Keys that a reader begins to watch.
+pub(super) struct Interest {
+    pub(super) subjects: BTreeSet<Subject>,
+    /// The sources whose positions come with each value. They replace the previous ones.
+    pub(super) sources: Option<Vec<String>>,
     /// The id of the page, if it is present at a key.
     pub(super) client: String,
-    pub(super) grant: Option<Arc<Grant>>,
-    pub(super) events: Sender<Bytes>,
+    /// The places in the deltas of states that the reader has from an earlier stream.
+    pub(super) cursors: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-/// A key that has changed, and the form in which the reader wants it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Changed {
-    Value(Vec<u8>),
-    State(Vec<u8>),
+/// A change of a running watch.
+pub(super) enum WatchUpdate {
+    /// Each of the keys gets a first event, also if it was watched before.
+    Add(Interest, oneshot::Sender<Result<(), Problem>>),
+    Remove(BTreeSet<Subject>),
+    /// A new token of the same user.
+    Token(Arc<Grant>),
+    /// The reader is about to join this delta, in base64, and so needs no event for it.
+    Uploaded {
+        key: Vec<u8>,
+        delta: String,
+    },
 }
 
-/// Work that waits for the reader.
-#[derive(Default)]
-struct Unsent {
-    /// The changed keys, oldest first, so that a busy key does not hold back the others.
-    queue: VecDeque<Changed>,
-    queued: BTreeSet<Changed>,
-    /// The data of events that need no read.
-    ready: VecDeque<String>,
-    /// Bytes that the names and the data take.
-    size: usize,
-    /// The patterns and cursors of the scans for existing keys.
-    scans: Vec<(Vec<u8>, Text)>,
+/// The form of events.
+#[derive(Clone, Copy)]
+pub(super) enum Framing {
+    ServerSent {
+        has_cursors: bool,
+    },
+    /// Lines of a channel, on the socket of the client `connection`.
+    Lines {
+        channel: u32,
+        connection: u64,
+    },
+}
+
+/// A reader's request, before it is [admitted](Self::admit).
+pub(super) struct Watch {
+    pub(super) prefixes: BTreeSet<Vec<u8>>,
+    grant: Option<Arc<Grant>>,
+    framing: Framing,
+    events: Sender<Bytes>,
+    /// The watch ends when this is closed.
+    updates: Receiver<WatchUpdate>,
+}
+
+/// A running watch.
+pub(super) struct Watcher {
+    watch: Watch,
+    _stream: OpenStream,
+    subjects: BTreeSet<Subject>,
+    /// The keys that the token may not read. The next token may.
+    denied: BTreeSet<Subject>,
+    sources: Vec<String>,
+    client: String,
+    attendances: BTreeMap<Vec<u8>, Attendance>,
     /// For each state, the place in its deltas up to which the reader has them.
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
-}
-
-impl Changed {
-    const fn size(&self) -> usize {
-        let (Self::Value(key) | Self::State(key)) = self;
-        KEY_OVERHEAD + 2 * key.len()
-    }
-}
-
-impl Unsent {
-    fn add(&mut self, changed: Changed) {
-        if self.queued.insert(changed.clone()) {
-            self.size += changed.size();
-            self.queue.push_back(changed);
-        }
-    }
-
-    fn add_data(&mut self, data: String) {
-        self.size += KEY_OVERHEAD + data.len();
-        self.ready.push_back(data);
-    }
-
-    fn is_empty(&self) -> bool {
-        self.queue.is_empty() && self.ready.is_empty() && self.scans.is_empty()
-    }
-
-    /// Takes the events that need no read, as one chunk of the stream.
-    fn take_ready(&mut self) -> String {
-        self.size -= self.ready.iter().map(|data| KEY_OVERHEAD + data.len()).sum::<usize>();
-        self.ready.drain(..).map(|data| framed(&data)).collect()
-    }
-
-    /// Returns the next key, if one is known.
-    async fn next(&mut self, caller: &mut HttpClient) -> Option<Changed> {
-        if self.queue.is_empty()
-            && let Some((pattern, cursor)) = self.scans.pop()
-        {
-            let count = MAX_ENTRIES.to_string();
-            let found =
-                caller.call(&[b"SCAN", &cursor.0, b"MATCH", &pattern, b"COUNT", count.as_bytes()]).await;
-            if let [Reply::Text(cursor), keys] = &mut found.parts()[..] {
-                if cursor.0 != b"0" {
-                    self.scans.push((pattern, std::mem::take(cursor)));
-                }
-                let keys = std::mem::replace(keys, Reply::Null).parts().into_iter().filter_map(Reply::text);
-                let keys: BTreeSet<_> = keys.map(|key| key.0).collect();
-                for key in keys {
-                    self.add(Changed::Value(key));
-                }
-            }
-        }
-        let changed = self.queue.pop_front()?;
-        self.queued.remove(&changed);
-        self.size -= changed.size();
-        Some(changed)
-    }
+    /// The key and the base64 of the reader's latest delta.
+    uploaded: Option<(Vec<u8>, String)>,
+    /// True while a channel waits for a new token. Nothing is sent meanwhile.
+    is_expired: bool,
+    unsent: Unsent,
 }
 
 impl Watch {
+    pub(super) const fn new(
+        grant: Option<Arc<Grant>>,
+        framing: Framing,
+        events: Sender<Bytes>,
+        updates: Receiver<WatchUpdate>,
+    ) -> Self {
+        Self { prefixes: BTreeSet::new(), grant, framing, events, updates }
+    }
+
+    /// Counts the watch as a stream. Fails if its client has too many.
+    pub(super) fn admit(self, caller: &HttpClient) -> Result<Watcher, Problem> {
+        Ok(Watcher {
+            _stream: OpenStream::admit(caller, self.grant.as_deref())?,
+            watch: self,
+            subjects: BTreeSet::new(),
+            denied: BTreeSet::new(),
+            sources: Vec::new(),
+            client: String::new(),
+            attendances: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            uploaded: None,
+            is_expired: false,
+            unsent: Unsent::default(),
+        })
+    }
+}
+
+impl Watcher {
     /// Sends events until the reader has gone or lags too much, or its token has expired.
     pub(super) async fn follow(mut self, caller: &mut HttpClient) {
         // The session would mix the messages into replies.
@@ -198,165 +212,308 @@ impl Watch {
         // A reader sees what this site has, even if another one decides about the key.
         caller.session.set_reads_here(true);
 
-        let mut backlog = Unsent::default();
-        self.drop_denied(&mut backlog);
-        let _attendances = self.attend(caller, &mut backlog);
-        // Each read asks for one invalidation of its key. With prefixes, each commit visits every reader.
-        let scope = if self.prefixes.is_empty() {
-            Scope::Read
-        } else {
-            Scope::Prefixes(self.keys.iter().chain(&self.states).chain(&self.prefixes).cloned().collect())
-        };
-        let mode = TrackingMode { scope, ..TrackingMode::default() };
-        caller.server.borrow_mut().set_tracking(caller.session.client(), Some(mode));
-        self.send(caller, &mut messages, backlog).await;
+        // A stream of server-sent events has all of its keys in the first update.
+        if let Ok(update) = self.watch.updates.try_recv() {
+            self.apply(caller, update);
+        }
+        self.track(caller);
+        self.send(caller, &mut messages).await;
+
         caller.session.replace_messages(messages);
         caller.session.reset(&mut caller.server.borrow_mut());
     }
 
-    /// Stops watching the keys that the token may not read, and tells the reader.
-    fn drop_denied(&mut self, backlog: &mut Unsent) {
-        let Some(grant) = &self.grant else { return };
-        let mut is_allowed = |key: &Vec<u8>, event: fn(Text, String) -> AnyEvent| {
-            let Err(error) = grant.require(Right::Read, key) else { return true };
-            backlog.add_data(json!(event(Text(key.clone()), error)).to_string());
-            false
+    /// Asks the server for invalidations, and queues the keys under the prefixes.
+    fn track(&mut self, caller: &HttpClient) {
+        let prefixes = &self.watch.prefixes;
+        prefixes.iter().for_each(|prefix| self.unsent.add_prefix(prefix));
+
+        // Each read asks for one invalidation of its key. With prefixes, each commit visits every reader.
+        let scope = if prefixes.is_empty() {
+            Scope::Read
+        } else {
+            let keys = self.subjects.iter().filter(|subject| !matches!(subject, Subject::Presence(_)));
+            Scope::Prefixes(keys.map(|subject| subject.key().to_vec()).chain(prefixes.clone()).collect())
         };
-        self.keys.retain(|key| is_allowed(key, |key, error| AnyEvent::DeniedKey { key, error }));
-        self.states.retain(|key| {
-            is_allowed(key, |state, error| AnyEvent::State { state, news: StateNews::Error(error) })
-        });
+        let mode = TrackingMode { scope, ..TrackingMode::default() };
+        caller.server.borrow_mut().set_tracking(caller.session.client(), Some(mode));
     }
 
-    /// Makes the page present at its keys.
-    fn attend(&self, caller: &mut HttpClient, backlog: &mut Unsent) -> Vec<Attendance> {
-        let attend = |key: &Vec<u8>| {
-            let attendance = Attendance::begin(caller, key, &self.client, self.grant.as_deref());
-            let denial = |error| json!(AnyEvent::DeniedPresence { presence: Text(key.clone()), error });
-            attendance.map_err(|error| backlog.add_data(denial(error).to_string())).ok()
-        };
-        self.presence.iter().filter_map(attend).collect()
-    }
+    async fn send(&mut self, caller: &mut HttpClient, messages: &mut mpsc::UnboundedReceiver<Push>) {
+        let events = self.watch.events.clone();
+        let has_keepalives = matches!(self.watch.framing, Framing::ServerSent { .. });
 
-    async fn send(
-        &self,
-        caller: &mut HttpClient,
-        messages: &mut mpsc::UnboundedReceiver<Push>,
-        mut backlog: Unsent,
-    ) {
-        backlog.scans = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec()))).collect();
-        self.enqueue_all(&mut backlog);
-        let expires = self.grant.as_ref().map(|grant| grant.claims().expires.saturating_mul(1000));
-        let mut expiry =
-            pin!(sleep(Duration::from_millis(expires.unwrap_or(0).saturating_sub(clock::wall()))));
-        while backlog.size <= MAX_BACKLOG {
+        while !self.unsent.is_too_large() {
+            let time_left = self.time_left();
+            if time_left == Some(Duration::ZERO) {
+                if self.expire().await.is_break() {
+                    return;
+                }
+                continue;
+            }
+
+            let wait = time_left.map_or(KEEPALIVE_INTERVAL, |left| left.min(KEEPALIVE_INTERVAL));
             tokio::select! {
                 biased;
-                () = &mut expiry, if expires.is_some() => return,
+                update = self.watch.updates.recv() => {
+                    let Some(update) = update else { return };
+                    self.apply(caller, update);
+                }
                 Some(message) = messages.recv() => {
                     caller.session.client().buffers.remove_message(message.size());
-                    if !self.enqueue(message, &mut backlog) {
+                    if self.enqueue(message).is_break() {
                         return;
                     }
                 }
-                room = self.events.reserve(), if !backlog.is_empty() => {
+                room = events.reserve(), if !self.unsent.is_empty() && !self.is_expired => {
                     let Ok(room) = room else { return };
-                    let mut chunk = backlog.take_ready();
-                    if let Some(event) = self.next_event(caller, &mut backlog).await {
-                        chunk += &framed(&json!(event).to_string());
-                    }
+                    let chunk = self.next_chunk(caller).await;
                     // The response to `HEAD` drops its stream, and would never release the chunk's count.
-                    if !chunk.is_empty() && !self.events.is_closed() {
-                        room.send(account(caller, chunk));
+                    if !chunk.is_empty() && !events.is_closed() {
+                        room.send(self.account(caller, chunk));
                     }
                 }
-                () = self.events.closed() => return,
-                () = sleep(KEEPALIVE_INTERVAL) => {
-                    let _ = self.events.try_send(Bytes::from_static(b":\n\n"));
+                () = events.closed() => return,
+                () = sleep(wait) => {
+                    if has_keepalives && wait == KEEPALIVE_INTERVAL {
+                        let _ = events.try_send(Bytes::from_static(b":\n\n"));
+                    }
                 }
             }
         }
     }
 
-    /// Reads the next changed key. Returns `None` if there is nothing to tell about it.
-    async fn next_event(&self, caller: &mut HttpClient, backlog: &mut Unsent) -> Option<AnyEvent> {
-        match backlog.next(caller).await? {
-            Changed::State(key) => {
-                let news =
-                    states::news(caller, &key, backlog.cursors.entry(key.clone()).or_default()).await?;
-                Some(AnyEvent::State { state: Text(key), news })
-            }
-            Changed::Value(key) => match read_key(caller, &key, &self.sources).await {
-                Reading::Complete(event) => Some(AnyEvent::Value(event)),
-                Reading::Torn => {
-                    backlog.add(Changed::Value(key));
-                    None
-                }
-                Reading::Denied => None,
-            },
+    /// Returns the time until the token expires, or until an expired one must be replaced.
+    fn time_left(&self) -> Option<Duration> {
+        let expires = Duration::from_secs(self.watch.grant.as_ref()?.claims().expires);
+        let end = if self.is_expired { expires + RENEWAL_TIMEOUT } else { expires };
+        Some(end.saturating_sub(Duration::from_millis(clock::wall())))
+    }
+
+    /// Asks a channel for a new token. Breaks if the reader cannot send one, or has not in time.
+    async fn expire(&mut self) -> ControlFlow<()> {
+        let Framing::Lines { channel, .. } = self.watch.framing else { return ControlFlow::Break(()) };
+        if self.is_expired {
+            return ControlFlow::Break(());
+        }
+
+        self.is_expired = true;
+        // If the socket has ended, `send` notices it next.
+        let _ = self.watch.events.send(format!("{channel} 0 expired\n").into()).await;
+        ControlFlow::Continue(())
+    }
+
+    fn apply(&mut self, caller: &mut HttpClient, update: WatchUpdate) {
+        match update {
+            WatchUpdate::Add(interest, done) => _ = done.send(self.add_all(caller, interest)),
+            WatchUpdate::Remove(subjects) => subjects.iter().for_each(|subject| self.remove(caller, subject)),
+            WatchUpdate::Token(grant) => self.renew(caller, grant),
+            WatchUpdate::Uploaded { key, delta } => self.uploaded = Some((key, delta)),
         }
     }
 
-    /// Queues what a message calls for. Returns false if the reader must begin anew, because all keys may be
-    /// gone.
-    fn enqueue(&self, message: Push, backlog: &mut Unsent) -> bool {
+    fn add_all(&mut self, caller: &mut HttpClient, interest: Interest) -> Result<(), Problem> {
+        let is_new = |subject: &&Subject| !self.subjects.contains(subject) && !self.denied.contains(subject);
+        let count = self.subjects.len() + self.denied.len() + interest.subjects.iter().filter(is_new).count();
+        if self.watch.grant.is_some() && count > MAX_KEYS {
+            let detail = format!("with a token, a channel may watch {MAX_KEYS} keys");
+            return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "unwatch some first"));
+        }
+
+        if let Some(sources) = interest.sources {
+            self.sources = sources;
+            let values = self.subjects.iter().filter(|subject| matches!(subject, Subject::Value(_)));
+            values.for_each(|subject| self.unsent.add(subject.clone()));
+        }
+        if !interest.client.is_empty() {
+            self.client = interest.client;
+        }
+
+        for subject in interest.subjects {
+            self.remove(caller, &subject);
+            self.add(caller, subject);
+        }
+        self.cursors.extend(interest.cursors);
+        Ok(())
+    }
+
+    /// Begins to watch a key, or tells the reader why not.
+    fn add(&mut self, caller: &mut HttpClient, subject: Subject) {
+        let grant = self.watch.grant.as_deref();
+        let mut outcome = grant.map_or(Ok(()), |grant| grant.require(Right::Read, subject.key()));
+        if let (Ok(()), Subject::Presence(key)) = (&outcome, &subject) {
+            let attendance = Attendance::begin(caller, key, &self.client, grant);
+            outcome = attendance.map(|attendance| _ = self.attendances.insert(key.clone(), attendance));
+        }
+
+        match outcome {
+            Ok(()) => {
+                self.unsent.add(subject.clone());
+                self.subjects.insert(subject);
+            }
+            Err(error) => {
+                self.unsent.add_data(json!(denial(&subject, error)).to_string());
+                self.denied.insert(subject);
+            }
+        }
+    }
+
+    fn remove(&mut self, caller: &mut HttpClient, subject: &Subject) {
+        self.subjects.remove(subject);
+        self.denied.remove(subject);
+        match subject {
+            Subject::Value(_) => {}
+            Subject::State(key) => _ = self.cursors.remove(key),
+            Subject::Presence(key) => {
+                if let Some(attendance) = self.attendances.remove(key) {
+                    attendance.end(caller);
+                }
+            }
+        }
+    }
+
+    /// Switches to a new token. Only the keys whose rights have changed get an event.
+    fn renew(&mut self, caller: &mut HttpClient, grant: Arc<Grant>) {
+        let may_read = |subject: &&Subject| grant.require(Right::Read, subject.key()).is_ok();
+        let lost = self.subjects.iter().filter(|subject| !may_read(subject));
+        let changed: Vec<Subject> = lost.chain(self.denied.iter().filter(may_read)).cloned().collect();
+
+        self.watch.grant = Some(grant);
+        for subject in changed {
+            self.remove(caller, &subject);
+            self.add(caller, subject);
+        }
+
+        // The others repeat the values that the reader has missed.
+        if std::mem::take(&mut self.is_expired) {
+            self.attendances.values().for_each(Attendance::announce_again);
+        }
+    }
+
+    /// Queues what a message calls for. Breaks if the reader must begin anew, because all keys may be gone.
+    fn enqueue(&mut self, message: Push) -> ControlFlow<()> {
         match message {
-            Push::Published { payload, .. } => {
+            Push::Published { payload, .. } if !self.is_expired => {
                 if let Some(data) = presence::data_of(&payload) {
-                    backlog.add_data(data.to_owned());
+                    self.unsent.add_data(data.to_owned());
                 }
+            }
+            Push::Stale { keys: None, .. } if !self.watch.prefixes.is_empty() => {
+                return ControlFlow::Break(());
             }
             Push::Stale { keys: None, .. } => {
-                self.enqueue_all(backlog);
-                return self.prefixes.is_empty();
+                self.subjects.iter().for_each(|subject| self.unsent.add(subject.clone()));
             }
             Push::Stale { keys: Some(keys), .. } => {
-                for key in keys.iter() {
-                    if self.keys.contains(key) || self.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
-                        backlog.add(Changed::Value(key.clone()));
-                    }
-                    if self.states.contains(key) {
-                        backlog.add(Changed::State(key.clone()));
+                for subject in
+                    keys.iter().flat_map(|key| [Subject::Value(key.clone()), Subject::State(key.clone())])
+                {
+                    if self.wants(&subject) {
+                        self.unsent.add(subject);
                     }
                 }
             }
             _ => {}
         }
-        true
+        ControlFlow::Continue(())
     }
 
-    fn enqueue_all(&self, backlog: &mut Unsent) {
-        self.keys.iter().for_each(|key| backlog.add(Changed::Value(key.clone())));
-        self.states.iter().for_each(|key| backlog.add(Changed::State(key.clone())));
+    fn wants(&self, subject: &Subject) -> bool {
+        let has_prefix = |key: &[u8]| self.watch.prefixes.iter().any(|prefix| key.starts_with(prefix));
+        self.subjects.contains(subject) || matches!(subject, Subject::Value(key) if has_prefix(key))
+    }
+
+    /// Reads changed keys, and returns their events together with those that need no read.
+    async fn next_chunk(&mut self, caller: &mut HttpClient) -> String {
+        let mut chunk = String::new();
+        for data in self.unsent.take_ready() {
+            self.watch.framing.append(&mut chunk, &data);
+        }
+
+        for _ in 0..READS_PER_CHUNK {
+            let Some(subject) = self.unsent.next(caller).await else { break };
+            if let Some(event) = self.read(caller, subject).await {
+                self.watch.framing.append(&mut chunk, &json!(event).to_string());
+            }
+            if chunk.len() >= CHUNK {
+                break;
+            }
+        }
+        chunk
+    }
+
+    /// Reads a changed key. Returns `None` if there is nothing to tell about it.
+    async fn read(&mut self, caller: &mut HttpClient, subject: Subject) -> Option<AnyEvent> {
+        // The reader may have left the key, or lost the right to it, while it waited.
+        if !self.wants(&subject) {
+            return None;
+        }
+
+        match subject {
+            Subject::State(key) => self.read_state(caller, key).await,
+            Subject::Value(key) => match read_key(caller, &key, &self.sources).await {
+                Reading::Complete(event) => Some(AnyEvent::Value(event)),
+                Reading::Torn => {
+                    self.unsent.add(Subject::Value(key));
+                    None
+                }
+                Reading::Denied => None,
+            },
+            Subject::Presence(_) => None,
+        }
+    }
+
+    async fn read_state(&mut self, caller: &mut HttpClient, key: Vec<u8>) -> Option<AnyEvent> {
+        let cursor = self.cursors.entry(key.clone()).or_default();
+        let news = states::news(caller, &key, cursor).await?;
+        if let (StateNews::Delta(delta), Some((own_key, own))) = (&news, &self.uploaded)
+            && *own_key == key
+            && *own == STANDARD.encode(&delta.0)
+        {
+            return None;
+        }
+
+        let has_cursor = matches!(self.watch.framing, Framing::ServerSent { has_cursors: true });
+        let cursor = has_cursor.then(|| Text(cursor.clone()));
+        Some(AnyEvent::State { state: Text(key), news, cursor })
+    }
+
+    /// Counts a chunk as the response of the reader's connection, until it is written.
+    fn account(&self, caller: &HttpClient, chunk: String) -> Bytes {
+        let own = caller.session.client();
+        own.buffers.set(Buffer::Output, 0);
+
+        let server = &mut *caller.server.borrow_mut();
+        let connection = match self.watch.framing {
+            Framing::ServerSent { .. } => Some(own),
+            Framing::Lines { connection, .. } => server.global.clients.get(connection),
+        };
+        if let Some(buffers) = connection.map(|client| &client.buffers) {
+            buffers.set(Buffer::Response, buffers.get(Buffer::Response) + chunk.len());
+        }
+        server.http.event_bytes += chunk.len() as u64;
+
+        // The budget of clients counts the length, so the chunk must have no spare capacity.
+        chunk.into_bytes().into_boxed_slice().into()
     }
 }
 
-fn framed(data: &str) -> String {
-    format!("data: {data}\n\n")
+impl Framing {
+    fn append(self, chunk: &mut String, data: &str) {
+        // A string can always be written to.
+        let _ = match self {
+            Self::ServerSent { .. } => writeln!(chunk, "data: {data}\n"),
+            Self::Lines { channel, .. } => writeln!(chunk, "{channel} 0 event {data}"),
+        };
+    }
 }
 
-/// Counts a chunk of the stream as the client's response, until it is written.
-fn account(caller: &HttpClient, chunk: String) -> Bytes {
-    let buffers = &caller.session.client().buffers;
-    buffers.set(Buffer::Output, 0);
-    buffers.set(Buffer::Response, buffers.get(Buffer::Response) + chunk.len());
-    caller.server.borrow_mut().http.event_bytes += chunk.len() as u64;
-    // The budget of clients counts the length, so the chunk must have no spare capacity.
-    chunk.into_bytes().into_boxed_slice().into()
-}
-
-/// Returns the pattern of all keys that begin with a prefix.
-fn pattern(prefix: &[u8]) -> Vec<u8> {
-    let escape = |byte: &u8| if b"*?[]\\".contains(byte) { vec![b'\\', *byte] } else { vec![*byte] };
-    prefix.iter().flat_map(escape).chain([b'*']).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::pattern;
-
-    #[test]
-    fn a_prefix_is_no_pattern() {
-        assert_eq!(pattern(b"a*[b]?\\"), b"a\\*\\[b\\]\\?\\\\*");
+/// Returns the event for a key that the reader may not watch.
+fn denial(subject: &Subject, error: String) -> AnyEvent {
+    let key = Text(subject.key().to_vec());
+    match subject {
+        Subject::Value(_) => AnyEvent::DeniedKey { key, error },
+        Subject::State(_) => AnyEvent::State { state: key, news: StateNews::Error(error), cursor: None },
+        Subject::Presence(_) => AnyEvent::DeniedPresence { presence: key, error },
     }
 }

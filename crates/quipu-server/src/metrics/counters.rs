@@ -48,6 +48,8 @@ impl Rates {
 pub(crate) struct HttpCounters {
     /// The open event streams.
     pub(crate) streams: u64,
+    /// The open WebSocket connections.
+    pub(crate) sockets: u64,
     pub(crate) event_bytes: u64,
     /// The requests that were refused with each code of [`Self::REFUSALS`].
     pub(crate) refusals: [u64; Self::REFUSALS.len()],

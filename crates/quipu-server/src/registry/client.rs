@@ -88,6 +88,16 @@ impl Client {
         }
     }
 
+    /// Describes a further client on the same connection.
+    pub(crate) fn sibling(&self, user: &str, now: u64) -> Self {
+        Self {
+            address: self.address.clone(),
+            local: self.local.clone(),
+            ip: self.ip,
+            ..Self::over_unix_socket("", user, now)
+        }
+    }
+
     /// Describes a new connection to a Unix socket. As in Redis, both addresses are the path with port 0.
     pub(crate) fn over_unix_socket(path: &str, user: &str, now: u64) -> Self {
         Self {

@@ -203,6 +203,12 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
+    /// Registers a further client of the same connection. Returns the error reply if there are too many.
+    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, &'static str> {
+        let client = first.sibling(DEFAULT, self.now());
+        self.global.clients.admit(&self.global.config, client)
+    }
+
     /// Registers a client of the Unix socket at `path`. Returns the error reply if there are too many.
     pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, &'static str> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());

@@ -12,8 +12,8 @@ pub(crate) enum Account {
     Client(String),
     /// A key, which all its writers share.
     Key(Vec<u8>),
-    /// A page that is present at a key: its id, and the key.
-    Presence(String, Vec<u8>),
+    /// A page that is present at a key. Other users can see its id, so the id alone does not name it.
+    Presence { user: Option<String>, client: String, key: Vec<u8> },
 }
 
 /// The use of all quotas.

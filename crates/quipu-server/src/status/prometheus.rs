@@ -135,8 +135,9 @@ fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page
 }
 
 fn http(counters: &HttpCounters, page: &mut Page) {
-    page.metric("quipu_http_event_streams", "Open streams of server-sent events").value(counters.streams);
-    page.metric("quipu_http_event_bytes_total", "Bytes of server-sent events").value(counters.event_bytes);
+    page.metric("quipu_http_sockets", "Open WebSocket connections").value(counters.sockets);
+    page.metric("quipu_http_event_streams", "Open streams of events").value(counters.streams);
+    page.metric("quipu_http_event_bytes_total", "Bytes of events").value(counters.event_bytes);
     page.metric("quipu_http_refusals_total", "HTTP requests refused for a token, a limit or a state");
     for (code, count) in HttpCounters::REFUSALS.iter().zip(counters.refusals) {
         page.labelled("code", code, count);

@@ -1,0 +1,123 @@
+//! The work that waits for a reader of events.
+//!
+//! Only the names of changed keys wait. Their values are read when they can be sent, so a reader that lags
+//! misses intermediate values and no final one.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::caller::HttpClient;
+use super::json::{Reply, Text};
+use super::values::MAX_ENTRIES;
+
+/// Maximum bytes of names and messages that wait for a reader. Beyond it, the stream ends, and the reader
+/// begins anew.
+const MAX_BACKLOG: usize = 8 << 20;
+
+/// Bytes that a waiting name takes beside its length.
+const KEY_OVERHEAD: usize = 64;
+
+/// A key, and the form in which a reader wants it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Value(Vec<u8>),
+    State(Vec<u8>),
+    Presence(Vec<u8>),
+}
+
+impl Subject {
+    pub(super) fn key(&self) -> &[u8] {
+        let (Self::Value(key) | Self::State(key) | Self::Presence(key)) = self;
+        key
+    }
+
+    fn size(&self) -> usize {
+        KEY_OVERHEAD + 2 * self.key().len()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Unsent {
+    /// The changed keys, oldest first, so that a busy key does not hold back the others.
+    queue: VecDeque<Subject>,
+    queued: BTreeSet<Subject>,
+    /// The data of events that need no read.
+    ready: VecDeque<String>,
+    /// Bytes that the names and the data take.
+    size: usize,
+    /// The patterns and cursors of the scans for existing keys.
+    scans: Vec<(Vec<u8>, Text)>,
+}
+
+impl Unsent {
+    pub(super) fn add(&mut self, changed: Subject) {
+        if self.queued.insert(changed.clone()) {
+            self.size += changed.size();
+            self.queue.push_back(changed);
+        }
+    }
+
+    pub(super) fn add_data(&mut self, data: String) {
+        self.size += KEY_OVERHEAD + data.len();
+        self.ready.push_back(data);
+    }
+
+    /// Adds the existing keys that begin with a prefix.
+    pub(super) fn add_prefix(&mut self, prefix: &[u8]) {
+        self.scans.push((pattern(prefix), Text(b"0".to_vec())));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty() && self.ready.is_empty() && self.scans.is_empty()
+    }
+
+    pub(super) const fn is_too_large(&self) -> bool {
+        self.size > MAX_BACKLOG
+    }
+
+    /// Takes the data of the events that need no read.
+    pub(super) fn take_ready(&mut self) -> VecDeque<String> {
+        self.size -= self.ready.iter().map(|data| KEY_OVERHEAD + data.len()).sum::<usize>();
+        std::mem::take(&mut self.ready)
+    }
+
+    /// Returns the next key, if one is known.
+    pub(super) async fn next(&mut self, caller: &mut HttpClient) -> Option<Subject> {
+        if self.queue.is_empty()
+            && let Some((pattern, cursor)) = self.scans.pop()
+        {
+            let count = MAX_ENTRIES.to_string();
+            let found =
+                caller.call(&[b"SCAN", &cursor.0, b"MATCH", &pattern, b"COUNT", count.as_bytes()]).await;
+            if let [Reply::Text(cursor), keys] = &mut found.parts()[..] {
+                if cursor.0 != b"0" {
+                    self.scans.push((pattern, std::mem::take(cursor)));
+                }
+                let keys = std::mem::replace(keys, Reply::Null).parts().into_iter().filter_map(Reply::text);
+                let keys: BTreeSet<_> = keys.map(|key| key.0).collect();
+                for key in keys {
+                    self.add(Subject::Value(key));
+                }
+            }
+        }
+        let changed = self.queue.pop_front()?;
+        self.queued.remove(&changed);
+        self.size -= changed.size();
+        Some(changed)
+    }
+}
+
+/// Returns the pattern of all keys that begin with a prefix.
+fn pattern(prefix: &[u8]) -> Vec<u8> {
+    let escape = |byte: &u8| if b"*?[]\\".contains(byte) { vec![b'\\', *byte] } else { vec![*byte] };
+    prefix.iter().flat_map(escape).chain([b'*']).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::pattern;
+
+    #[test]
+    fn a_prefix_is_no_pattern() {
+        assert_eq!(pattern(b"a*[b]?\\"), b"a\\*\\[b\\]\\?\\\\*");
+    }
+}
