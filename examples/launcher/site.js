@@ -90,8 +90,12 @@ export class Site {
     });
   }
 
-  /** Starts the process unless it runs, and waits until it is ready. */
-  async start() {
+  /**
+   * Starts the process unless it runs, and waits until it is ready.
+   *
+   * @param {string[]} flags further flags for this start
+   */
+  async start(...flags) {
     if (this.process) return;
     const secrets = {
       QUIPU_REQUIREPASS: PASSWORD,
@@ -99,7 +103,7 @@ export class Site {
       QUIPU_TOKEN_SECRET: TOKEN_SECRET,
     };
     const env = { ...process.env, ...secrets };
-    const child = spawn(PROGRAM, ["serve", ...this.#flags], { env, stdio: ["ignore", "ignore", "pipe"] });
+    const child = spawn(PROGRAM, ["serve", ...this.#flags, ...flags], { env, stdio: ["ignore", "ignore", "pipe"] });
     let log = "";
     child.stderr.on("data", (text) => (log = (log + text).slice(-2000)));
     await once(child, "spawn").catch((error) => {

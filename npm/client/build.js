@@ -20,6 +20,7 @@ await build({
   entryPoints,
   outdir: out,
   bundle: true,
+  external: ["ws"],
   format: "cjs",
   platform: "node",
   target: "node20",

@@ -1,16 +1,22 @@
 // The client: its open keys, and the parts that they share.
+import { bindMembers } from "./bind.js";
 import { randomId } from "./bytes.js";
 import { Connection } from "./connection.js";
-import { Device } from "./device.js";
+import { Credentials } from "./credentials.js";
 import { QuipuError, integer, string } from "./errors.js";
-import { EventStream } from "./events.js";
+import { Events } from "./events.js";
+import { MAX_KEYS } from "./http-events.js";
 import { ServerCounter, ServerHash, ServerSet } from "./keys.js";
+import { links } from "./link.js";
 import { Observable } from "./observable.js";
 import { Outbox } from "./outbox.js";
+import { Owner } from "./owner.js";
 import { Presence } from "./presence.js";
+import { StateSync } from "./state.js";
+import { UnopenedStates } from "./unopened.js";
 
-/** @import { Storage } from "./device.js" */
-/** @import { StateSync } from "./state.js" */
+/** @import { Device, Storage } from "./device.js" */
+/** @import { OpenChannel } from "./link.js" */
 /** @import * as api from "./types.js" */
 
 /**
@@ -19,8 +25,9 @@ import { Presence } from "./presence.js";
  * @typedef {object} Context
  * @property {string} id the public ID of this page load
  * @property {Connection} connection
- * @property {EventStream} events
+ * @property {Events} events
  * @property {Device} device
+ * @property {UnopenedStates} [unopened] missing without a site
  * @property {(error: QuipuError) => void} report passes an error to the application
  * @property {() => void} changed notes that a flag may have changed
  * @property {(key: string) => boolean} dropHolder notes a call of `release`; true if it was the last holder's
@@ -28,11 +35,15 @@ import { Presence } from "./presence.js";
  */
 
 /**
- * The storage of a platform.
+ * The storage and the network of a platform.
  *
  * @typedef {object} Platform
- * @property {(name: string) => string} locate returns the full name of a storage
+ * @property {(name: string, user?: string) => string} locate
+ *   returns the full name of a storage, or of a further user's one beside it
  * @property {(name: string) => Storage} open
+ * @property {() => Promise<typeof WebSocket | undefined>} webSocket
+ * @property {(name: string, openLink: OpenChannel) => { open: OpenChannel, close: () => void } | undefined} [share]
+ *   shares the connection with other tabs
  */
 
 /** @typedef {ServerCounter | ServerSet | ServerHash | StateSync} Follower */
@@ -45,26 +56,32 @@ import { Presence } from "./presence.js";
  * @property {Promise<any>} handle
  */
 
-const OPTIONS = ["token", "storage", "onError", "maxOutboxBytes"];
-
-/** The server's limit for a stream of events. */
-const MAX_KEYS = 1000;
+const OPTIONS = ["token", "user", "storage", "onError", "maxOutboxBytes"];
 
 /** @implements {api.Client} */
 export class Client {
   /** @type {Context} */
   #context;
   #outbox;
-  /** Resolves when the outbox is read from the storage. */
+  #owner;
+  #tabs;
+  /** Resolves when the user's storage is found, and the outbox is read from it. */
   #ready;
+  /** Resolves when all waiting changes in the storage are known. */
+  #scanned;
   /** @type {Map<string, OpenKey>} */
   #keys = new Map();
   /** @type {Map<string, Presence<any>>} */
   #presences = new Map();
   /** The calls of `sync` that wait. @type {Set<(error?: QuipuError) => void>} */
   #waiters = new Set();
+  #areWaitersDue = false;
   #isClosed = false;
-  #observable = new Observable(() => [undefined, this.online, this.site, this.saved]);
+  /** @type {Promise<void> | undefined} */
+  #closing;
+  /** @type {readonly string[]} */
+  #unsavedKeys = Object.freeze([]);
+  #observable = new Observable(() => [undefined, this.online, this.site, this.saved, this.unsavedKeys]);
   subscribe = this.#observable.subscribe;
 
   /**
@@ -78,24 +95,36 @@ export class Client {
     const sites = [addresses].flat().map(siteOf);
     const {
       token,
+      user,
       storage = defaultStorage(sites),
       onError = console.error,
       maxOutboxBytes = 1 << 20,
     } = options;
     integer("maxOutboxBytes", maxOutboxBytes);
-    const name = storage === null ? null : platform.locate(string("storage", storage));
+    if (user !== undefined) string("user", user);
+    if (storage !== null) string("storage", storage);
+
     /** @param {QuipuError} error */
     const report = (error) => {
       queueMicrotask(() => onError(error));
       if (error.command) for (const waiter of this.#waiters) waiter(error);
     };
+    const owner = (this.#owner = new Owner(platform, storage, report));
+    const credentials = new Credentials(token, (user) => owner.check(user));
+
     const id = randomId();
-    const connection = new Connection(sites, token, report);
+    const openLink = links(platform.webSocket, id);
+    this.#tabs = sites.length > 0 ? platform.share?.([...sites].sort().join(), openLink) : undefined;
+    const connection = new Connection(sites, credentials, this.#tabs?.open ?? openLink, report);
+    connection.onNewToken = () => this.#retry();
+
     this.#context = {
       id,
       connection,
-      events: new EventStream(connection, id, (online) => this.#setOnline(online)),
-      device: new Device(name === null ? undefined : platform.open(name), name, report),
+      events: new Events(connection, id, (online) => this.#setOnline(online)),
+      get device() {
+        return owner.device;
+      },
       report,
       changed: () => this.#changed(),
       dropHolder: (key) => {
@@ -109,7 +138,14 @@ export class Client {
       },
     };
     this.#outbox = new Outbox(this.#context, maxOutboxBytes, (key) => this.#refresh(key));
-    this.#ready = this.#outbox.load();
+    if (sites.length > 0) this.#context.unopened = new UnopenedStates(this.#context);
+
+    this.#ready = owner.choose(user, () => credentials.user()).then(() => {
+      owner.device.onErase = () => this.#closeAfterErase();
+      return this.#outbox.load();
+    });
+    this.#scanned = this.#ready.then(() => this.#context.unopened?.load());
+    bindMembers(this);
   }
 
   /** @returns {boolean} */
@@ -124,17 +160,21 @@ export class Client {
 
   /** @returns {boolean} */
   get saved() {
-    return this.#outbox.saved && this.#followers().every((follower) => follower.saved);
+    const isRestSaved = this.#outbox.saved && (this.#context.unopened?.saved ?? true);
+    return isRestSaved && this.#followers().every((follower) => follower.saved);
+  }
+
+  /** @returns {readonly string[]} */
+  get unsavedKeys() {
+    const open = this.#followers().flatMap((follower) => (follower.saved ? [] : follower.key));
+    const keys = [...new Set([...open, ...this.#outbox.keys, ...(this.#context.unopened?.keys ?? [])])].sort();
+    if (JSON.stringify(keys) !== JSON.stringify(this.#unsavedKeys)) this.#unsavedKeys = Object.freeze(keys);
+    return this.#unsavedKeys;
   }
 
   /** @type {api.Client["open"]} */
   async open(key, schema) {
-    // Bundlers put this module into a file of its own, which a page without states never loads.
-    return this.#follow(
-      key,
-      schema,
-      async () => new (await import("./state.js")).StateSync(this.#context, key, schema),
-    );
+    return this.#follow(key, schema, () => new StateSync(this.#context, key, schema));
   }
 
   /** @type {api.Client["counter"]} */
@@ -186,12 +226,14 @@ export class Client {
 
   refreshToken() {
     this.#context.connection.forgetToken();
-    this.#context.events.reopen();
+    this.#context.events.wake();
+    this.#retry();
   }
 
   async sync(timeout = 30_000) {
     integer("timeout", timeout);
-    await this.#ready;
+    await this.#scanned;
+    this.#context.unopened?.wake();
     await new Promise((resolve, reject) => {
       /** @param {QuipuError} [error] */
       const waiter = (error = this.#obstacle()) => {
@@ -203,7 +245,7 @@ export class Client {
         else resolve(undefined);
       };
       const timer = setTimeout(() => {
-        const cause = this.#context.connection.failure || "no response";
+        const cause = this.#context.connection.failure || this.#unnamedStates() || "no response";
         waiter(
           new QuipuError("TIMEOUT", `not synchronized after ${timeout} ms (${cause}); changes keep waiting`),
         );
@@ -213,16 +255,57 @@ export class Client {
     });
   }
 
-  async close() {
+  close() {
+    return (this.#closing ??= this.#stop().then(() => this.#owner.close()));
+  }
+
+  /** @type {api.Client["erase"]} */
+  async erase({ force = false } = {}) {
+    await this.#scanned;
+    if (this.#isClosed) throw new QuipuError("CLOSED", "the client is closed; connect again, and erase that one");
+    if (!this.saved && !force) {
+      const keys = this.unsavedKeys.slice(0, 5).join(", ") || this.#unnamedStates();
+      throw new QuipuError("UNSAVED", `changes are not saved (${keys}); call sync() first, or pass { force: true }`);
+    }
+
+    const erasing = this.#stop().then(() => this.#owner.erase());
+    this.#closing = erasing.catch(() => {}).then(() => this.#owner.close());
+    await this.#closing;
+    await erasing;
+  }
+
+  /** Stops everything that uses the storage or the network. */
+  async #stop() {
     this.#isClosed = true;
-    await Promise.allSettled([this.#ready, ...[...this.#keys.values()].map(({ handle }) => handle)]);
+    await Promise.allSettled([this.#scanned, ...[...this.#keys.values()].map(({ handle }) => handle)]);
+    const { connection, events, unopened } = this.#context;
+    unopened?.close();
+
     for (const follower of this.#followers()) follower.release();
     for (const presence of this.#presences.values()) presence.close();
-    const { connection, events, device } = this.#context;
     this.#outbox.close();
     events.close();
     connection.close();
-    await device.close();
+    this.#tabs?.close();
+    this.#changed();
+  }
+
+  #closeAfterErase() {
+    if (this.#isClosed) return;
+    this.#context.report(new QuipuError("CLOSED", "another tab has erased the storage, which closes this client"));
+    void this.close();
+  }
+
+  /** Describes the waiting changes whose keys are unknown, if there are any. */
+  #unnamedStates() {
+    const count = this.#context.unopened?.unnamed;
+    return count ? `${count} states that an earlier release has stored are sent only when they are opened` : "";
+  }
+
+  /** Sends refused changes again. */
+  #retry() {
+    for (const follower of this.#followers()) if ("retry" in follower) follower.retry();
+    this.#context.unopened?.retry();
   }
 
   /** @param {string} key */
@@ -279,6 +362,7 @@ export class Client {
         });
       }
     }
+    return this.#context.unopened?.error;
   }
 
   /** @param {string} key a key whose commands in the outbox have changed */
@@ -290,14 +374,25 @@ export class Client {
 
   /** @param {boolean} online */
   #setOnline(online) {
-    if (online) this.#outbox.wake();
-    else for (const presence of this.#presences.values()) presence.disconnected();
+    if (online) {
+      this.#outbox.wake();
+      this.#context.unopened?.retry();
+    } else {
+      for (const presence of this.#presences.values()) presence.disconnected();
+    }
     this.#changed();
   }
 
   #changed() {
     this.#observable.check();
-    if (this.#waiters.size > 0) queueMicrotask(() => this.#waiters.forEach((waiter) => waiter()));
+    if (this.#waiters.size === 0 || this.#areWaitersDue) return;
+
+    // A waiter looks at all keys, so a burst of changes calls it once.
+    this.#areWaitersDue = true;
+    queueMicrotask(() => {
+      this.#areWaitersDue = false;
+      this.#waiters.forEach((waiter) => waiter());
+    });
   }
 }
 

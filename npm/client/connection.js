@@ -1,87 +1,105 @@
-// HTTP requests to the current site: tokens, timeouts, and the move to another site.
+// A client's requests to its current site: tokens, reconnecting, and the move to another site.
 import { QuipuError, isRefusal } from "./errors.js";
+import { backoff } from "./task.js";
+import { LASTING_MS } from "./timeouts.js";
 
-/** @import { Options } from "./types.js" */
+/** @import { Credentials } from "./credentials.js" */
+/** @import { Failure, Notice, OpenChannel, Request } from "./link.js" */
 
-/** The time for a token, or for the headers of a response. An upload gets another second for each 10 kB. */
-const RESPONSE_TIMEOUT_MS = 10_000;
+/** A channel that has lasted this long resets the backoff. */
+const STABLE_AFTER_MS = 1000;
 
-/** The longest pause within a response. A stream of events has a keepalive every 15 s. */
-const SILENCE_TIMEOUT_MS = 40_000;
+/** The time after which a channel without requests or watched keys is closed. */
+const IDLE_TIMEOUT_MS = 1000;
+
+/** The time for which an error is not reported again. */
+const REPORT_INTERVAL_MS = 60_000;
 
 export class Connection {
-  /** Called when a request got no response, and the client has moved on to the next site. */
-  onFailover = () => {};
+  /** Receives the events, their interruptions, and the end of each channel. */
+  onNotice = /** @type {(notice: Exclude<Notice, { id: number }>) => void} */ (() => {});
+  /** Called when a token has replaced another one. It may have more rights. */
+  onNewToken = () => {};
   /** The reason why the last request failed, or "" after a success. */
   failure = "";
   #sites;
-  /** The number of failovers so far. */
-  #attempt = 0;
-  #tokenOption;
-  /** @type {Promise<string> | undefined} */
-  #token;
+  #credentials;
+  #openChannel;
   #report;
-  #reported = "";
-  /** @type {Set<AbortController>} */
-  #requests = new Set();
+  /** The number of moves to another site so far, and the time of the last one. */
+  #moves = 0;
+  #movedAt = 0;
+  /** @type {Session | undefined} */
+  #session;
+  /** The number of channels in a row that have failed, and the time at which the first was opened. */
+  #failures = 0;
+  #failingSince = 0;
+  /** Resolves when the next channel may be opened. @type {Promise<void> | undefined} */
+  #pause;
+  #endPause = () => {};
+  /** @type {string | undefined} */
+  #lastToken;
+  #reported = { message: "", time: 0 };
+  #isWatching = false;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #idleTimer;
   #isClosed = false;
 
   /**
    * @param {string[]} sites
-   * @param {Options["token"]} token
+   * @param {Credentials} credentials
+   * @param {OpenChannel} openChannel
    * @param {(error: QuipuError) => void} report
    */
-  constructor(sites, token, report) {
+  constructor(sites, credentials, openChannel, report) {
     this.#sites = sites;
-    this.#tokenOption = token;
+    this.#credentials = credentials;
+    this.#openChannel = openChannel;
     this.#report = report;
   }
 
   /** @returns {string | undefined} */
   get site() {
-    return this.#sites[this.#attempt % this.#sites.length];
+    return this.#sites[this.#moves % this.#sites.length];
   }
 
   /**
-   * Sends JSON, and returns the JSON of the response.
+   * Sends JSON, and returns the JSON of the reply.
    *
    * @param {string} path
-   * @param {unknown} body
-   * @returns {Promise<any>}
+   * @param {Record<string, unknown>} body
    */
-  async post(path, body) {
-    let response = "";
-    await this.request(path, JSON.stringify(body), (text) => (response += text));
-    return JSON.parse(response || "{}");
+  post(path, body) {
+    return this.request({ verb: "post", path, body });
   }
 
   /**
-   * Sends a request, and passes the response to `receive` piece by piece. Renews a rejected token once.
+   * Sends a request, and returns the JSON of the reply. Without a request, it only presents the current token.
    *
    * Throws a `QuipuError` if the server responds with an error, and another error if the network fails.
    *
-   * @param {string} path
-   * @param {string} body
-   * @param {(text: string) => void} receive
-   * @param {AbortController} [controller]
+   * @param {Request} [request]
+   * @returns {Promise<any>}
    */
-  async request(path, body, receive, controller = new AbortController()) {
-    this.#requests.add(controller);
-    try {
-      for (let isRetry = false; ; isRetry = true) {
-        const token = (this.#token ??= this.#fetchToken());
-        const error = await this.#send(path, body, await token, receive, controller);
-        if (!error) return;
-        if (error.status === 401 && this.#token === token) this.#token = undefined;
-        if (error.status !== 401 || isRetry) throw error;
+  async request(request) {
+    for (let isRetry = false; ; isRetry = true) {
+      await this.#pause;
+      const token = this.#credentials.token();
+      try {
+        const reply = await this.#ask(await token, request);
+        this.failure = "";
+        return reply;
+      } catch (error) {
+        const isRejected = error instanceof QuipuError && error.status === 401;
+        if (isRejected) this.#credentials.forget(token);
+        if (isRejected && !isRetry) continue;
+
+        this.failure = String(error);
+        if (error instanceof QuipuError && (isRejected || !error.status)) this.#reportOnce(error);
+        throw error;
+      } finally {
+        this.#closeWhenIdle();
       }
-    } catch (error) {
-      this.failure = String(error);
-      if (error instanceof QuipuError && (error.status === 401 || error.code === "TOKEN"))
-        this.#reportOnce(error);
-      throw error;
-    } finally {
-      this.#requests.delete(controller);
     }
   }
 
@@ -94,90 +112,181 @@ export class Connection {
     if (isRefusal(error)) this.#reportOnce(error);
   }
 
-  /** Makes the next request fetch a new token. */
+  /**
+   * Reports an error that retries have not cured, and moves to the next site if this one is at fault.
+   *
+   * @param {unknown} error
+   */
+  escalate = (error) => {
+    if (!(error instanceof QuipuError) || isRefusal(error)) return;
+    this.#reportOnce(error);
+
+    // All waiting keys get here at about the same time, and must cause only one move.
+    const isSiteAtFault = error.status && ![401, 429].includes(error.status);
+    if (isSiteAtFault && this.#sites.length > 1 && Date.now() - this.#movedAt > LASTING_MS) {
+      this.#session?.close({ message: error.message });
+    }
+  };
+
+  /** Makes the next request fetch a new token, and present it. */
   forgetToken() {
-    this.#token = undefined;
+    this.#credentials.forget();
+    this.#session?.forgetToken();
   }
 
-  /** Moves on to the next site. */
-  failOver() {
-    this.#attempt++;
-    // Requests to a dead site would otherwise wait for their timeouts. All of them are safe to repeat.
-    this.#abortRequests();
-    this.onFailover();
+  /** Lets waiting requests try again at once. */
+  wake() {
+    this.#endPause();
+  }
+
+  /** @param {boolean} isWatching true while the channel is needed for events */
+  setWatching(isWatching) {
+    this.#isWatching = isWatching;
+    this.#closeWhenIdle();
   }
 
   close() {
     this.#isClosed = true;
-    this.#abortRequests();
-  }
-
-  #abortRequests() {
-    for (const controller of this.#requests) controller.abort();
+    clearTimeout(this.#idleTimer);
+    this.#session?.close({ message: "the client is closed", isLocal: true });
+    this.#endPause();
   }
 
   /**
-   * Returns the server's error, if there is one.
-   *
-   * @param {string} path
-   * @param {string} body
    * @param {string} token
-   * @param {(text: string) => void} receive
-   * @param {AbortController} controller
+   * @param {Request | undefined} request
    */
-  async #send(path, body, token, receive, controller) {
-    if (this.#isClosed) controller.abort();
-    const { signal } = controller;
-    const giveUp = () => this.failOver();
-    let timer = setTimeout(giveUp, RESPONSE_TIMEOUT_MS + body.length / 10);
-    try {
-      /** @type {Record<string, string>} */
-      const headers = token ? { authorization: `Bearer ${token}` } : {};
-      const response = await fetch(this.site + path, { method: "POST", headers, body, signal });
-      const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
-      let problem = "";
-      if (response.ok) this.failure = "";
-      while (reader) {
-        clearTimeout(timer);
-        timer = setTimeout(giveUp, SILENCE_TIMEOUT_MS);
-        const { done, value } = await reader.read();
-        signal.throwIfAborted();
-        if (done) break;
-        if (response.ok) receive(value);
-        else problem += value;
-      }
-      return response.ok ? undefined : errorOf(response.status, problem);
-    } catch (error) {
-      if (!signal.aborted) giveUp();
-      throw error;
-    } finally {
-      clearTimeout(timer);
-    }
+  async #ask(token, request) {
+    const site = this.site;
+    if (this.#isClosed || !site) throw new Error("the client is closed");
+    const session = (this.#session ??= new Session(this.#openChannel, site, (notice) => this.#receive(notice)));
+
+    await session.authenticate(token);
+    const isNew = token !== (this.#lastToken ?? token);
+    this.#lastToken = token;
+    if (isNew) this.onNewToken();
+
+    return request && session.ask(request);
   }
 
-  async #fetchToken() {
-    const option = this.#tokenOption ?? "";
-    let timer;
-    const timeout = new Promise((_, reject) => (timer = setTimeout(reject, RESPONSE_TIMEOUT_MS, "timeout")));
-    try {
-      const token = await Promise.race([
-        (async () => (typeof option === "function" ? option() : option))(),
-        timeout,
-      ]);
-      if (typeof token === "string" && /^[ -~]*$/.test(token.trim())) return token.trim();
-      throw new TypeError("a token is a string of ASCII characters");
-    } catch (error) {
-      this.#token = undefined;
-      throw new QuipuError("TOKEN", `no token is available (${error}); changes wait until there is one`);
-    } finally {
-      clearTimeout(timer);
-    }
+  /** @param {Exclude<Notice, { id: number }>} notice */
+  #receive(notice) {
+    if ("closed" in notice) this.#noteEnd(notice.closed);
+    this.onNotice(notice);
+  }
+
+  /** @param {Failure} failure */
+  #noteEnd({ code, message, isLocal }) {
+    const { openedAt = 0, answeredAt = Infinity } = this.#session ?? {};
+    this.#session = undefined;
+    if (isLocal) return;
+
+    const now = Date.now();
+    if (now - answeredAt > STABLE_AFTER_MS) this.#failures = 0;
+    if (this.#failures === 0) this.#failingSince = openedAt;
+    if (code && now - this.#failingSince > LASTING_MS) this.#reportOnce(new QuipuError(code, message));
+
+    this.#moves++;
+    this.#movedAt = now;
+    this.#endPause();
+    this.#pause = new Promise((resolve) => {
+      const timer = setTimeout(resolve, backoff(this.#failures++));
+      this.#endPause = () => resolve(clearTimeout(timer));
+    });
+  }
+
+  #closeWhenIdle() {
+    clearTimeout(this.#idleTimer);
+    if (this.#isWatching || !this.#session) return;
+    this.#idleTimer = setTimeout(() => {
+      if (this.#session?.isIdle) this.#session.close({ message: "the connection was idle", isLocal: true });
+    }, IDLE_TIMEOUT_MS);
   }
 
   /** @param {QuipuError} error */
   #reportOnce(error) {
-    if (error.message !== this.#reported) this.#report(error);
-    this.#reported = error.message;
+    const { message, time } = this.#reported;
+    if (error.message === message && Date.now() - time < REPORT_INTERVAL_MS) return;
+    this.#reported = { message: error.message, time: Date.now() };
+    this.#report(error);
+  }
+}
+
+/** One channel, with its requests as promises. */
+class Session {
+  openedAt = Date.now();
+  /** The time of the first reply or event from the site. */
+  answeredAt = Infinity;
+  #channel;
+  #onNotice;
+  #lastId = 0;
+  /** @type {Map<number, { resolve: (reply: unknown) => void, reject: (error: Error) => void }>} */
+  #pending = new Map();
+  /** @type {{ token: string, accepted: Promise<unknown> } | undefined} */
+  #auth;
+  /** @type {Error | undefined} */
+  #end;
+
+  /**
+   * @param {OpenChannel} openChannel
+   * @param {string} site
+   * @param {(notice: Exclude<Notice, { id: number }>) => void} onNotice
+   */
+  constructor(openChannel, site, onNotice) {
+    this.#onNotice = onNotice;
+    this.#channel = openChannel(site, (notice) => this.#receive(notice));
+  }
+
+  get isIdle() {
+    return this.#pending.size === 0;
+  }
+
+  /** @param {string} token */
+  authenticate(token) {
+    if (this.#auth?.token === token) return this.#auth.accepted;
+
+    const auth = (this.#auth = { token, accepted: this.ask({ verb: "auth", token }) });
+    auth.accepted.catch(() => this.#auth === auth && this.forgetToken());
+    return auth.accepted;
+  }
+
+  forgetToken() {
+    this.#auth = undefined;
+  }
+
+  /** @param {Request} request */
+  ask(request) {
+    return new Promise((resolve, reject) => {
+      if (this.#end) throw this.#end;
+      this.#pending.set(++this.#lastId, { resolve, reject });
+      this.#channel.send(this.#lastId, request);
+    });
+  }
+
+  /** @param {Failure} failure */
+  close(failure) {
+    if (this.#end) return;
+    this.#end = new Error(failure.message);
+    this.#channel.close();
+    for (const { reject } of this.#pending.values()) reject(this.#end);
+    this.#pending.clear();
+    this.#onNotice({ closed: failure });
+  }
+
+  /** @param {Notice} notice */
+  #receive(notice) {
+    if ("closed" in notice) return this.close(notice.closed);
+    this.answeredAt = Math.min(this.answeredAt, Date.now());
+    if (!("id" in notice)) return this.#onNotice(notice);
+
+    const request = this.#pending.get(notice.id);
+    this.#pending.delete(notice.id);
+    try {
+      if (notice.status < 300) return request?.resolve(JSON.parse(notice.body || "{}"));
+    } catch {
+      // A proxy has responded, as a captive portal does.
+    }
+    request?.reject(errorOf(notice.status, notice.body));
   }
 }
 

@@ -1,5 +1,6 @@
 // What the tabs of a device share: the storage, and a channel for messages.
 import { QuipuError } from "./errors.js";
+import { Task } from "./task.js";
 
 /**
  * Records by their IDs. In a change, `undefined` deletes the record.
@@ -11,14 +12,36 @@ import { QuipuError } from "./errors.js";
  * Durable records, in groups. IndexedDB and a directory implement this.
  *
  * @typedef {object} Storage
+ * @property {(group: string) => Promise<{ records: Records, error?: Error }>} read
+ *   the error names records that had to be skipped
+ * @property {(prefix: string) => Promise<Found[]>} find returns the records whose IDs begin with a prefix
+ * @property {(kept: string) => Promise<void>} clear deletes all groups but one
  * @property {(group: string, changes: Records) => Promise<void>} write
  * @property {(group: string, change: (records: Records) => Records) => Promise<void>} update
  *   reads a group, and writes the changes that the function returns, in one transaction
  * @property {() => Promise<void>} close waits for earlier writes
- * @property {() => void} onLoss set by the device, and called when someone else has deleted the records
+ * @property {(isDeliberate?: boolean) => void} onLoss
+ *   set by the device, and called when the records are gone; a deletion by a script is deliberate
  */
 
+/**
+ * The place of a record. If the name of its group is unknown, `group` is a substitute.
+ *
+ * @typedef {{ group: string, id: string, isNamed: boolean }} Found
+ */
+
+/** The group of the message with which a tab announces that it erases the storage. */
+const ERASING = "";
+
+/** The time that other tabs get to stop writing. */
+const ERASE_DELAY_MS = 100;
+
 export class Device {
+  /** Receives the messages about groups that are not open. @type {(group: string, message: any) => void} */
+  onUnopened = () => {};
+  /** Called when another tab erases the storage. Nothing is written any more. */
+  onErase = () => {};
+  #isErased = false;
   #storage;
   #channel;
   #report;
@@ -29,6 +52,15 @@ export class Device {
   #backups = new Map();
   /** The open groups whose records were deleted. @type {Set<string>} */
   #lost = new Set();
+  #isLossDeliberate = false;
+  /** The group that is written again at once after any loss. @type {string | undefined} */
+  #vital;
+  /** Writes them again. That fails while the browser is still clearing the storage. */
+  #rewriter = new Task(async () => {
+    const due = [...this.#lost].filter((group) => !this.#isLossDeliberate || group === this.#vital);
+    const outcomes = await Promise.all(due.map((group) => this.write(group, [])));
+    if (outcomes.includes(false)) throw new Error("the storage has failed");
+  });
 
   /**
    * @param {Storage | undefined} storage
@@ -38,10 +70,10 @@ export class Device {
   constructor(storage, name, report) {
     this.#storage = storage;
     this.#report = report;
-    if (storage) storage.onLoss = () => this.#noteLoss();
+    if (storage) storage.onLoss = (isDeliberate) => this.#noteLoss(isDeliberate);
     if (!storage || typeof BroadcastChannel === "undefined") return;
     this.#channel = new BroadcastChannel(`quipu:${name}`);
-    this.#channel.onmessage = ({ data: [group, message] }) => this.#listeners.get(group)?.(message);
+    this.#channel.onmessage = ({ data: [group, message] }) => this.#hear(group, message);
     // The channel must not keep Node running.
     /** @type {{ unref?: () => void }} */ (this.#channel).unref?.();
   }
@@ -60,14 +92,67 @@ export class Device {
     /** @type {unknown[]} */
     const early = [];
     this.#listeners.set(group, (message) => early.push(message));
-    /** @type {Records} */
-    let stored = new Map();
-    await this.update(group, (records) => ((stored = records), new Map()));
+    const stored = await this.read(group);
     this.#listeners.delete(group);
     load(stored);
     early.forEach(listener);
     this.#listeners.set(group, listener);
     if (backup) this.#backups.set(group, backup);
+  }
+
+  /**
+   * Names the one group that must be there before any other is written.
+   *
+   * @param {string} group
+   * @param {() => Records} backup
+   */
+  protect(group, backup) {
+    this.#vital = group;
+    this.#backups.set(group, backup);
+  }
+
+  /** @param {string} group */
+  isOpen(group) {
+    return this.#listeners.has(group);
+  }
+
+  /**
+   * Returns the records of a group. If the storage fails, it has none, unless `mustSucceed` makes that throw.
+   *
+   * @param {string} group
+   * @returns {Promise<Records>}
+   */
+  async read(group, mustSucceed = false) {
+    let stored = new Map();
+    const reading = this.#storage?.read(group).then(({ records, error }) => {
+      stored = records;
+      if (error) throw error;
+    });
+    if (!(await this.#attempt(reading, false)) && mustSucceed && stored.size === 0) throw new Error("the storage has failed");
+    return stored;
+  }
+
+  /**
+   * Returns the records of all groups whose IDs begin with a prefix.
+   *
+   * @param {string} prefix
+   */
+  async find(prefix) {
+    /** @type {Found[]} */
+    let found = [];
+    await this.#attempt(this.#storage?.find(prefix).then((all) => void (found = all)), false);
+    return found;
+  }
+
+  /**
+   * Stops the other tabs, and deletes all groups but one. Resolves to false if the storage has failed.
+   *
+   * @param {string} kept
+   */
+  async erase(kept) {
+    this.#channel?.postMessage([ERASING]);
+    await new Promise((resolve) => setTimeout(resolve, ERASE_DELAY_MS));
+    return this.#attempt(this.#storage?.clear(kept));
   }
 
   /** @param {string} group */
@@ -84,6 +169,8 @@ export class Device {
    * @param {unknown} [message]
    */
   async write(group, changes, message) {
+    if (this.#isErased) return false;
+
     // A change is of no use without the records before it.
     const backup = this.#lost.delete(group) ? this.#backups.get(group)?.() : undefined;
     const records = new Map([...(backup ?? []), ...changes]);
@@ -102,11 +189,12 @@ export class Device {
    * @param {(records: Records) => Records} change
    */
   update(group, change) {
-    return this.#attempt(this.#storage?.update(group, change));
+    return this.#attempt(this.#isErased ? undefined : this.#storage?.update(group, change));
   }
 
   async close() {
     const storage = this.#storage;
+    this.#rewriter.stop();
     this.#storage = undefined;
     this.#listeners.clear();
     await storage?.close();
@@ -116,10 +204,31 @@ export class Device {
     this.#channel = undefined;
   }
 
-  /** Nothing is written again before the next change, because the deletion may be meant, as at a logout. */
-  #noteLoss() {
+  /**
+   * @param {string} group
+   * @param {unknown} message
+   */
+  #hear(group, message) {
+    if (group === ERASING) {
+      this.#isErased = true;
+      return this.onErase();
+    }
+
+    const listener = this.#listeners.get(group);
+    if (listener) listener(message);
+    else this.onUnopened(group, message);
+  }
+
+  /** Writes the open groups again. A script may mean its deletion as a logout, so then only a change does that. */
+  #noteLoss(isDeliberate = false) {
+    if (this.#isErased || !this.#storage) return;
     this.#lost = new Set(this.#backups.keys());
-    const message = "the storage was deleted; a key that does not change again loses unsaved changes on exit";
+    this.#isLossDeliberate = isDeliberate;
+    this.#rewriter.wake();
+
+    const message = isDeliberate
+      ? "the storage was deleted; a key that does not change again loses unsaved changes on exit"
+      : "the storage was cleared; the open keys are stored again, and unsaved changes of others are lost";
     this.#report(new QuipuError("STORAGE", message));
   }
 
@@ -127,16 +236,18 @@ export class Device {
    * Reports the first of a series of failures. The client keeps working from memory.
    *
    * @param {Promise<void> | undefined} operation
+   * @param {boolean} isWrite a full storage can still be read, so only a write ends the series
    */
-  async #attempt(operation) {
+  async #attempt(operation, isWrite = true) {
     try {
       await operation;
-      this.#isFailing = false;
+      if (isWrite) this.#isFailing = false;
+      return true;
     } catch (error) {
       const message = `the storage has failed (${error}); changes that are not saved are lost on exit`;
       if (!this.#isFailing) this.#report(new QuipuError("STORAGE", message));
       this.#isFailing = true;
+      return false;
     }
-    return !this.#isFailing;
   }
 }

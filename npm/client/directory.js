@@ -4,7 +4,7 @@
 // disk. Several processes can share the directory: files appear atomically, and new ones before old ones are
 // deleted.
 import { createHash, randomUUID } from "node:crypto";
-import { mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { deserialize, serialize } from "node:v8";
 
@@ -13,11 +13,15 @@ import { deserialize, serialize } from "node:v8";
 /** How often a group is read again because another process has replaced its files meanwhile. */
 const MAX_READS = 100;
 
+/** The file in a group's directory that has the group's name. An earlier release did not write it. */
+const NAME = ".group";
+
 /** @implements {Storage} */
 export class DirectoryStorage {
   #root;
   /** The directories of groups that were there when they were last used. @type {Set<string>} */
   #known = new Set();
+  /** @type {Storage["onLoss"]} */
   onLoss = () => {};
 
   /** @param {string} root */
@@ -25,14 +29,27 @@ export class DirectoryStorage {
     this.#root = root;
   }
 
+  /** @type {Storage["read"]} */
+  async read(group) {
+    return this.#read(group);
+  }
+
+  /** @type {Storage["find"]} */
+  async find(prefix) {
+    return this.#directories().flatMap((directory) => {
+      const ids = list(directory).filter((id) => id.startsWith(prefix));
+      const isNamed = ids.length > 0 && existsSync(join(directory, NAME));
+      const group = isNamed ? readFileSync(join(directory, NAME), "utf8") : directory;
+      return ids.map((id) => ({ group, id, isNamed }));
+    });
+  }
+
   /** @type {Storage["write"]} */
   async write(group, changes) {
-    const directory = this.#directory(group);
+    if (changes.size === 0) return;
+    const directory = this.#create(group);
     for (const [id, record] of changes) {
-      if (record === undefined) continue;
-      const temporary = join(directory, `.${randomUUID()}`);
-      writeFileSync(temporary, serialize(record));
-      renameSync(temporary, join(directory, id));
+      if (record !== undefined) writeAtomically(directory, id, serialize(record));
     }
     for (const [id, record] of changes) {
       if (record === undefined) rmSync(join(directory, id), { force: true });
@@ -41,26 +58,83 @@ export class DirectoryStorage {
 
   /** @type {Storage["update"]} */
   async update(group, change) {
-    const { records, damaged } = read(this.#directory(group));
+    const { records, error } = this.#read(group);
     await this.write(group, change(records));
-    if (damaged.length > 0) throw new Error(`skipped damaged files: ${damaged.join(", ")}`);
+    if (error) throw error;
+  }
+
+  /** @type {Storage["clear"]} */
+  async clear(kept) {
+    for (const directory of this.#directories()) {
+      if (directory !== this.#path(kept)) rmSync(directory, { recursive: true, force: true });
+    }
+    this.#known.clear();
   }
 
   async close() {}
 
   /** @param {string} group */
-  #directory(group) {
+  #read(group) {
+    // Reading creates nothing, so a client that has changed nothing leaves no directory behind.
+    if (!existsSync(this.#path(group))) return { records: new Map() };
+
+    const { records, damaged } = read(this.#create(group));
+    return { records, error: damaged.length > 0 ? new Error(`skipped damaged files: ${damaged.join(", ")}`) : undefined };
+  }
+
+  /** @param {string} group */
+  #path(group) {
     // A key can be longer than a file name, and contain any character.
-    const directory = join(this.#root, createHash("sha256").update(group).digest("hex").slice(0, 32));
+    return join(this.#root, createHash("sha256").update(group).digest("hex").slice(0, 32));
+  }
+
+  /** Returns the directories of all groups. */
+  #directories() {
+    return list(this.#root).flatMap((name) => (/^[0-9a-f]{32}$/.test(name) ? join(this.#root, name) : []));
+  }
+
+  /**
+   * Returns the directory of a group, and creates it if necessary.
+   *
+   * @param {string} group
+   */
+  #create(group) {
+    const directory = this.#path(group);
     const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined;
     if (isNew && this.#known.has(directory)) {
       this.#known.clear();
       this.onLoss();
     }
 
+    if (!this.#known.has(directory) && !existsSync(join(directory, NAME))) writeAtomically(directory, NAME, group);
     this.#known.add(directory);
     return directory;
   }
+}
+
+/**
+ * Returns the names in a directory. A missing one has none.
+ *
+ * @param {string} directory
+ */
+function list(directory) {
+  try {
+    return readdirSync(directory);
+  } catch (error) {
+    if (/** @type {NodeJS.ErrnoException} */ (error).code === "ENOENT") return [];
+    throw error;
+  }
+}
+
+/**
+ * @param {string} directory
+ * @param {string} name
+ * @param {string | Uint8Array} content
+ */
+function writeAtomically(directory, name, content) {
+  const temporary = join(directory, `.${randomUUID()}`);
+  writeFileSync(temporary, content);
+  renameSync(temporary, join(directory, name));
 }
 
 /**

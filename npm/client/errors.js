@@ -32,10 +32,12 @@ export function fromReply(reply, key, command) {
  * Returns true if the server has refused a request, so that repeating it will not help.
  *
  * @param {unknown} error
- * @returns {error is QuipuError}
+ * @returns {error is QuipuError & { status: number }}
  */
 export function isRefusal(error) {
-  return error instanceof QuipuError && [400, 403, 404, 409, 410, 413, 414].includes(error.status ?? 0);
+  // A read replica refuses what the next site accepts.
+  if (!(error instanceof QuipuError) || error.code === "READONLY") return false;
+  return [400, 403, 404, 409, 410, 413, 414].includes(error.status ?? 0);
 }
 
 /**

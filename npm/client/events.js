@@ -1,9 +1,10 @@
-// The one stream of server-sent events of a client, for all of its keys.
+// The keys that a client watches, and their events.
 import { QuipuError } from "./errors.js";
-import { Slot } from "./slot.js";
-import { backoff } from "./task.js";
+import { KINDS, MAX_SOURCES } from "./http-events.js";
+import { Task } from "./task.js";
 
 /** @import { Connection } from "./connection.js" */
+/** @import { Keys, Notice } from "./link.js" */
 
 /**
  * A receiver of the events of one key.
@@ -11,46 +12,54 @@ import { backoff } from "./task.js";
  * @typedef {object} Watcher
  * @property {"key" | "state" | "presence"} kind the parameter of `/v1/events`, and the field of the event
  * @property {string} key
- * @property {(event: any, stream: object) => void} receive `stream` identifies the connection
+ * @property {(event: any, stream: Stream) => void} receive
  * @property {() => string[]} [sources] the sources whose positions the events must contain
  */
 
-/** The server's limit. */
-const MAX_SOURCES = 100;
+/**
+ * An unbroken sequence of events from one site.
+ *
+ * @typedef {{ startedAt: number }} Stream
+ */
 
 /** Keys that are opened within this time share one request. */
-const REOPEN_DELAY_MS = 10;
+const BATCH_DELAY_MS = 10;
 
-/** A stream that lasted this long resets the backoff. */
-const STABLE_AFTER_MS = 1000;
+/** The pause after the server has ended a watch, which it may do again. */
+const RESTART_DELAY_MS = 500;
 
-export class EventStream {
+export class Events {
   online = false;
   #connection;
   #clientId;
   #onStatus;
-  #slot;
   /** @type {Map<string, Watcher>} */
   #watchers = new Map();
-  /** @type {{ controller: AbortController, sources: string[] } | undefined} */
-  #current;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #timer;
-  #failures = 0;
-  reopen = () => this.#restart(REOPEN_DELAY_MS);
+  /** The changes that the site has not confirmed, by the names of the watchers. @type {Map<string, Watcher>} */
+  #added = new Map();
+  /** @type {Map<string, Watcher>} */
+  #removed = new Map();
+  /** The sources that the site has confirmed. @type {string[]} */
+  #sources = [];
+  /** @type {Stream} */
+  #stream = { startedAt: Date.now() };
+  #delay = BATCH_DELAY_MS;
+  #sender;
 
   /**
    * @param {Connection} connection
    * @param {string} clientId
-   * @param {(hasOpened: boolean) => void} onStatus called when a stream has opened or ended
+   * @param {(online: boolean) => void} onStatus called when events have begun or stopped to arrive
    */
   constructor(connection, clientId, onStatus) {
     this.#connection = connection;
     this.#clientId = clientId;
     this.#onStatus = onStatus;
-    this.#slot = new Slot(this.reopen);
-    connection.onFailover = () => this.#fail();
-    for (const name of ["online", "offline"]) globalThis.addEventListener?.(name, this.reopen);
+    this.#sender = new Task(() => this.#send(), connection.escalate);
+    if (!connection.site) this.#sender.stop();
+
+    connection.onNotice = (notice) => this.#receive(notice);
+    globalThis.addEventListener?.("online", this.wake);
   }
 
   /**
@@ -61,101 +70,155 @@ export class EventStream {
   watch(watcher) {
     const name = `${watcher.kind}=${watcher.key}`;
     this.#watchers.set(name, watcher);
-    this.reopen();
+    this.#added.set(name, watcher);
+    this.#removed.delete(name);
+    this.#changed();
+
     return () => {
-      if (this.#watchers.get(name) === watcher && this.#watchers.delete(name)) this.reopen();
+      if (this.#watchers.get(name) !== watcher) return;
+      this.#watchers.delete(name);
+      this.#added.delete(name);
+      this.#removed.set(name, watcher);
+      this.#changed();
     };
   }
 
-  /** Opens a new stream if the current one lacks a source that a watcher needs. */
+  /** Tells the site of sources that a watcher has begun to need. */
   checkSources() {
-    const current = this.#current;
-    if (current && this.#sources().some((source) => !current.sources.includes(source))) this.reopen();
+    if (this.#newSources()) this.#sender.schedule();
   }
+
+  /** Tries at once to connect, and presents the current token. */
+  wake = () => {
+    this.#connection.wake();
+    this.#sender.wake();
+  };
 
   close() {
+    this.#sender.stop();
     this.#watchers.clear();
-    this.#restart(0);
-    this.#slot.close();
-    for (const name of ["online", "offline"]) globalThis.removeEventListener?.(name, this.reopen);
-  }
-
-  #sources() {
-    const sources = [...this.#watchers.values()].flatMap((watcher) => watcher.sources?.() ?? []);
-    return [...new Set(sources)].slice(0, MAX_SOURCES);
-  }
-
-  /** @param {number} delay */
-  #restart(delay) {
-    this.#current?.controller.abort();
-    this.#current = undefined;
-    clearTimeout(this.#timer);
-    if (this.#watchers.size > 0 && this.#slot.isHeld && this.#connection.site) {
-      this.#timer = setTimeout(() => this.#read(), delay);
-    } else {
-      this.#setOnline(false);
-    }
-  }
-
-  #fail() {
-    this.#restart(backoff(this.#failures++));
     this.#setOnline(false);
+    globalThis.removeEventListener?.("online", this.wake);
+  }
+
+  #changed() {
+    this.#connection.setWatching(this.#watchers.size > 0);
+    if (this.#watchers.size === 0) this.#setOnline(false);
+    this.#sender.schedule();
   }
 
   /** @param {boolean} online */
   #setOnline(online) {
+    if (online === this.online) return;
     this.online = online;
     this.#onStatus(online);
   }
 
-  async #read() {
-    const stream = { controller: new AbortController(), sources: this.#sources() };
-    this.#current = stream;
-    // Proxies limit an address to a few kilobytes, so the keys are in the body.
-    /** @type {Record<string, string[]>} */
-    const keys = { key: [], state: [], presence: [], source: stream.sources };
-    for (const { kind, key } of this.#watchers.values()) keys[kind].push(key);
-    const body = JSON.stringify({ ...keys, client: this.#clientId });
-    let openedAt = Infinity;
-    let unfinished = "";
-    /** @param {string} text */
-    const receive = (text) => {
-      const lines = (unfinished + text).split("\n");
-      unfinished = lines.pop() ?? "";
-      if (Date.now() - openedAt > STABLE_AFTER_MS) this.#failures = 0;
-      for (const line of lines) {
-        if (!line.startsWith("data:") || this.#current !== stream) continue;
-        if (openedAt === Infinity) {
-          openedAt = Date.now();
-          this.#setOnline(true);
-        }
-        this.#dispatch(JSON.parse(line.slice("data:".length)), stream);
-      }
-    };
-    let failure;
+  #neededSources() {
+    const needed = [...this.#watchers.values()].flatMap((watcher) => watcher.sources?.() ?? []);
+    return [...new Set(needed)].slice(0, MAX_SOURCES);
+  }
+
+  /** Returns all sources, if the site lacks one of them. */
+  #newSources() {
+    const sources = this.#neededSources();
+    return sources.some((source) => !this.#sources.includes(source)) ? sources : undefined;
+  }
+
+  async #send() {
+    await new Promise((resolve) => setTimeout(resolve, this.#delay));
+    this.#delay = BATCH_DELAY_MS;
+    if (this.#watchers.size === 0 && this.#removed.size === 0) return;
+
+    const stream = this.#stream;
     try {
-      await this.#connection.request("/v1/events", body, receive, stream.controller);
+      await this.#unwatch();
+      await this.#watch(stream);
     } catch (error) {
-      failure = error;
+      this.#connection.reportRefusal(error);
+      // The keys that the site already has go on, unless it has no valid token.
+      if (!(error instanceof QuipuError && error.status === 429)) this.#setOnline(false);
+      throw error;
     }
-    const wasStable = Date.now() - openedAt > STABLE_AFTER_MS;
-    if (wasStable) this.#failures = 0;
-    if (this.#current !== stream) return;
-    this.#connection.reportRefusal(failure);
-    // The server ends a stream when its token expires, which is no reason to leave the site.
-    if (!failure && wasStable) this.reopen();
-    else if (failure instanceof QuipuError && (failure.status ?? 0) < 500) this.#fail();
-    else this.#connection.failOver();
+    if (stream === this.#stream) this.#setOnline(this.#watchers.size > 0);
+  }
+
+  async #unwatch() {
+    const removed = new Map(this.#removed);
+    if (removed.size === 0) return;
+    await this.#connection.request({ verb: "unwatch", keys: keysOf(removed) });
+    dropConfirmed(this.#removed, removed);
+  }
+
+  /** @param {Stream} stream */
+  async #watch(stream) {
+    const added = new Map(this.#added);
+    const source = this.#newSources();
+    if (added.size === 0 && !source) return this.#connection.request();
+
+    await this.#connection.request({ verb: "watch", keys: { ...keysOf(added), source, client: this.#clientId } });
+    if (stream !== this.#stream) return;
+    dropConfirmed(this.#added, added);
+    this.#sources = source ?? this.#sources;
+  }
+
+  /** @param {Exclude<Notice, { id: number }>} notice */
+  #receive(notice) {
+    if ("event" in notice) return this.#dispatch(notice.event);
+    if ("watch" in notice && notice.watch === "expired") {
+      this.#connection.forgetToken();
+      return this.#sender.wake();
+    }
+
+    if ("watch" in notice) this.#delay = RESTART_DELAY_MS;
+    this.#stream = { startedAt: Date.now() };
+    this.#added = new Map(this.#watchers);
+    this.#removed.clear();
+    this.#sources = [];
+    this.online = false;
+    // The site may have changed, also while the client was offline.
+    this.#onStatus(false);
+    this.#sender.schedule();
+  }
+
+  /** @param {Record<string, unknown>} event */
+  #dispatch(event) {
+    for (const kind of KINDS) {
+      const watcher = typeof event[kind] === "string" && this.#watchers.get(`${kind}=${event[kind]}`);
+      if (!watcher) continue;
+      this.#setOnline(true);
+      if (this.#lacksSource(event, watcher)) this.checkSources();
+      else watcher.receive(event, this.#stream);
+    }
   }
 
   /**
-   * @param {Record<string, unknown>} event
-   * @param {object} stream
+   * Returns true for a value that was read before the site knew of a source. It does not say which commands
+   * it contains, and the site sends it again.
+   *
+   * @param {{ sources?: Record<string, number>, error?: string }} event
+   * @param {Watcher} watcher
    */
-  #dispatch(event, stream) {
-    for (const kind of ["key", "state", "presence"]) {
-      const key = event[kind];
-      if (typeof key === "string") this.#watchers.get(`${kind}=${key}`)?.receive(event, stream);
-    }
+  #lacksSource({ sources = {}, error }, watcher) {
+    const missing = error ? [] : (watcher.sources?.() ?? []).filter((source) => !(source in sources));
+    return missing.length > 0 && this.#neededSources().some((source) => missing.includes(source));
   }
+}
+
+/** @param {Map<string, Watcher>} watchers */
+function keysOf(watchers) {
+  /** @type {Keys} */
+  const keys = {};
+  for (const { kind, key } of watchers.values()) (keys[kind] ??= []).push(key);
+  return keys;
+}
+
+/**
+ * Removes the changes that were sent. A key that has got another watcher meanwhile stays.
+ *
+ * @param {Map<string, Watcher>} waiting
+ * @param {Map<string, Watcher>} sent
+ */
+function dropConfirmed(waiting, sent) {
+  for (const [name, watcher] of sent) if (waiting.get(name) === watcher) waiting.delete(name);
 }

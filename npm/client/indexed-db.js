@@ -2,6 +2,9 @@
 
 /** @import { Records, Storage } from "./device.js" */
 
+/** @typedef {{ kind: Kind, works: ((store: IDBObjectStore) => void)[], done: Promise<void> }} Batch */
+/** @typedef {"read" | "write" | "update"} Kind */
+
 const STORE = "records";
 
 /** @implements {Storage} */
@@ -9,6 +12,9 @@ export class IndexedDbStorage {
   #name;
   /** @type {Promise<IDBDatabase> | undefined} */
   #database;
+  /** The operations of one kind that share the next transaction. @type {Batch | undefined} */
+  #batch;
+  /** @type {Storage["onLoss"]} */
   onLoss = () => {};
 
   /** @param {string} name */
@@ -16,38 +22,87 @@ export class IndexedDbStorage {
     this.#name = name;
   }
 
+  /** @type {Storage["read"]} */
+  async read(group) {
+    let records = new Map();
+    await this.#transact("read", (store) => readGroup(store, group, (all) => (records = all)));
+    return { records };
+  }
+
+  /** @type {Storage["find"]} */
+  async find(prefix) {
+    let keys = /** @type {string[][]} */ ([]);
+    await this.#transact("read", (store) => {
+      const request = store.getAllKeys();
+      request.onsuccess = () => (keys = /** @type {string[][]} */ (request.result));
+    });
+    return keys.filter(([, id]) => id.startsWith(prefix)).map(([group, id]) => ({ group, id, isNamed: true }));
+  }
+
   /** @type {Storage["write"]} */
   write(group, changes) {
-    return this.#transact((store) => commit(store, group, changes));
+    return this.#transact("write", (store) => apply(store, group, changes));
   }
 
   /** @type {Storage["update"]} */
   update(group, change) {
-    return this.#transact((store) => {
-      // An array sorts after every string.
-      const range = IDBKeyRange.bound([group], [group, []]);
-      const [keys, values] = [store.getAllKeys(range), store.getAll(range)];
-      values.onsuccess = () => {
-        const ids = /** @type {string[][]} */ (keys.result).map(([, id]) => id);
-        commit(store, group, change(new Map(ids.map((id, index) => [id, values.result[index]]))));
-      };
+    return this.#transact("update", (store) => {
+      readGroup(store, group, (records) => {
+        apply(store, group, change(records));
+        store.transaction.commit?.();
+      });
+    });
+  }
+
+  /** @type {Storage["clear"]} */
+  clear(kept) {
+    return this.#transact("write", (store) => {
+      store.delete(IDBKeyRange.upperBound([kept]));
+      store.delete(IDBKeyRange.lowerBound([kept, []]));
     });
   }
 
   async close() {
     // Transactions finish in order. A failure was already reported to the earlier ones.
-    await this.#transact(() => {}).catch(() => {});
+    if (this.#database) await this.#transact("write", () => {}).catch(() => {});
     await this.#database?.then((database) => database.close());
   }
 
-  /** @param {(store: IDBObjectStore) => void} work */
-  async #transact(work) {
-    const database = await (this.#database ??= this.#open());
-    const transaction = database.transaction(STORE, "readwrite");
+  /**
+   * Runs an operation. A transaction takes milliseconds, so the reads or the writes of one moment share one.
+   *
+   * @param {Kind} kind
+   * @param {(store: IDBObjectStore) => void} work
+   */
+  #transact(kind, work) {
+    if (kind !== "update" && this.#batch?.kind === kind) {
+      this.#batch.works.push(work);
+    } else {
+      const works = [work];
+      this.#batch = { kind, works, done: this.#run(kind, works) };
+    }
+    return this.#batch.done;
+  }
+
+  /**
+   * @param {Kind} kind
+   * @param {Batch["works"]} works
+   */
+  async #run(kind, works) {
+    let database;
+    try {
+      database = await (this.#database ??= this.#open());
+    } finally {
+      if (this.#batch?.works === works) this.#batch = undefined;
+    }
+
+    const transaction = database.transaction(STORE, kind === "read" ? "readonly" : "readwrite");
     await new Promise((resolve, reject) => {
       transaction.oncomplete = resolve;
       transaction.onabort = () => reject(transaction.error);
-      work(transaction.objectStore(STORE));
+      for (const work of works) work(transaction.objectStore(STORE));
+      // An automatic commit needs another turn of the event loop, which a closing page does not get.
+      if (kind === "write") transaction.commit?.();
     });
   }
 
@@ -60,10 +115,10 @@ export class IndexedDbStorage {
       request.onsuccess = () => {
         const database = request.result;
         // The user has cleared the site's data, or another tab deletes the database.
-        database.onclose = database.onversionchange = () => {
+        database.onclose = database.onversionchange = (/** @type {Event} */ { type }) => {
           database.close();
           this.#database = undefined;
-          this.onLoss();
+          this.onLoss(type === "versionchange");
         };
         resolve(database);
       };
@@ -76,13 +131,26 @@ export class IndexedDbStorage {
 /**
  * @param {IDBObjectStore} store
  * @param {string} group
+ * @param {(records: Records) => void} receive
+ */
+function readGroup(store, group, receive) {
+  // An array sorts after every string.
+  const range = IDBKeyRange.bound([group], [group, []]);
+  const [keys, values] = [store.getAllKeys(range), store.getAll(range)];
+  values.onsuccess = () => {
+    const ids = /** @type {string[][]} */ (keys.result).map(([, id]) => id);
+    receive(new Map(ids.map((id, index) => [id, values.result[index]])));
+  };
+}
+
+/**
+ * @param {IDBObjectStore} store
+ * @param {string} group
  * @param {Records} changes
  */
-function commit(store, group, changes) {
+function apply(store, group, changes) {
   for (const [id, record] of changes) {
     if (record === undefined) store.delete([group, id]);
     else store.put(record, [group, id]);
   }
-  // An automatic commit needs another turn of the event loop, which a closing page does not get.
-  store.transaction.commit?.();
 }

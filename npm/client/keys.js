@@ -3,11 +3,13 @@
 // A key shows the server's last value, with those commands of the outbox applied that the value does not
 // contain. Each event has the positions of the sources, read together with the value. So the client knows
 // exactly which commands these are, and a like never shows twice or not at all.
+import { bindMembers } from "./bind.js";
 import { QuipuError, fromReply, integer, string } from "./errors.js";
 import { Observable } from "./observable.js";
 import { Task } from "./task.js";
 
 /** @import { Context } from "./client.js" */
+/** @import { Stream } from "./events.js" */
 /** @import { Entry, Outbox } from "./outbox.js" */
 /** @import * as api from "./types.js" */
 
@@ -43,7 +45,7 @@ class ServerKey {
   #group;
   /** @type {Snapshot} */
   #snapshot = { type: "none", value: null, sources: {}, time: 0 };
-  /** @type {object | undefined} */
+  /** @type {Stream | undefined} */
   #stream;
   /** @type {Value | undefined} */
   #value;
@@ -69,6 +71,7 @@ class ServerKey {
     this.#outbox = outbox;
     this.#type = type;
     this.#group = `${type.name}:${key}`;
+    bindMembers(this);
   }
 
   /** @returns {Value} */
@@ -115,6 +118,7 @@ class ServerKey {
       (records) => adopt(records.get("snapshot")),
       // The sender of an uncertain snapshot is about to hear of the command, and then gets a better one.
       (snapshot) => this.#entries().some((entry) => isUncertain(snapshot, entry)) || adopt(snapshot),
+      () => new Map([["snapshot", this.#snapshot]]),
     );
     this.#unwatch = events.watch({
       kind: "key",
@@ -154,7 +158,7 @@ class ServerKey {
 
   /**
    * @param {Snapshot & { error?: string }} event
-   * @param {object} stream
+   * @param {Stream} stream
    */
   #receive({ type, value, sources, truncated, error = typeError(this.#type.name, type, value) }, stream) {
     if (error) {
@@ -175,12 +179,26 @@ class ServerKey {
       this.key,
       (entry) => isSameStream && contains(previous, entry) && !contains(snapshot, entry),
     );
+    if (!isSameStream) this.#resendMissing(sources, stream);
     this.#snapshot = snapshot;
     this.#stream = stream;
     this.loaded = true;
     this.error = undefined;
     this.#writer.schedule();
     this.refresh();
+  }
+
+  /**
+   * Finds the commands that were confirmed before a stream began, and that its first value lacks.
+   *
+   * @param {Record<string, number>} positions
+   * @param {Stream} stream
+   */
+  #resendMissing(positions, { startedAt }) {
+    const missing = this.#entries().filter(
+      ({ source, number, confirmedAt = Infinity }) => confirmedAt <= startedAt && number > positions[source],
+    );
+    for (const source of new Set(missing.map((entry) => entry.source))) this.#outbox.resend(source, positions[source]);
   }
 }
 

@@ -9,6 +9,7 @@
 import { jsonBytes, randomId } from "./bytes.js";
 import { QuipuError, fromReply } from "./errors.js";
 import { Task } from "./task.js";
+import { TAKEOVER_DELAY_MS } from "./timeouts.js";
 
 /** @import { Context } from "./client.js" */
 
@@ -39,9 +40,6 @@ const MAX_BATCH_BYTES = 256 * 1024;
 const KEEP_CONFIRMED_MS = 10 * 60_000;
 const MAX_CONFIRMED = 1000;
 
-/** The time that another tab gets to send its own changes. */
-export const TAKEOVER_DELAY_MS = 2000;
-
 /** @param {Entry} entry */
 const idOf = ({ source, number }) => `${source}-${number}`;
 
@@ -61,7 +59,7 @@ export class Outbox {
   #storing;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #takeover;
-  #sender = new Task(() => this.#sendBatch());
+  #sender;
 
   /**
    * @param {Context} context
@@ -72,12 +70,18 @@ export class Outbox {
     this.#context = context;
     this.#maxBytes = maxBytes;
     this.#onChange = onChange;
+    this.#sender = new Task(() => this.#sendBatch(), context.connection.escalate);
     if (!context.connection.site) this.#sender.stop();
   }
 
   /** True if no command waits. */
   get saved() {
     return this.#unconfirmedBytes === 0;
+  }
+
+  /** The keys of the commands that wait. */
+  get keys() {
+    return this.#select((entry) => !entry.confirmedAt).map((entry) => entry.command[1]);
   }
 
   /** Reads what earlier pages have left, and starts sending it. */
@@ -139,6 +143,24 @@ export class Outbox {
       (entry) => entry.confirmedAt && (entry.confirmedAt < limit || isLost(entry)),
     );
     if (dropped.length > 0) void this.#commit({ dropped }, false);
+  }
+
+  /**
+   * Sends the confirmed commands of a source again that lie beyond a site's position. If the site only lags,
+   * the home skips them. If the server was restored from a backup, they take effect again.
+   *
+   * @param {string} source
+   * @param {number} position
+   */
+  resend(source, position) {
+    const limit = Date.now() - KEEP_CONFIRMED_MS;
+    const missing = this.#select(
+      (entry) => entry.source === source && entry.number > position && (entry.confirmedAt ?? 0) >= limit,
+    );
+
+    for (const entry of missing) this.#entries.delete(idOf(entry));
+    void this.#commit({ put: missing.map((entry) => ({ ...entry, confirmedAt: undefined })) }, false);
+    this.#sender.wake();
   }
 
   /** Sends waiting commands without a backoff. */

@@ -2,6 +2,7 @@
 //
 // The server stores nothing. Each client publishes its value when it changes, when another client joins, and
 // at an interval. Receivers drop a value when its client leaves or falls silent.
+import { bindMembers } from "./bind.js";
 import { jsonBytes } from "./bytes.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
 import { Observable } from "./observable.js";
@@ -36,6 +37,7 @@ const THROTTLE_MS = 50;
 
 /**
  * The number of the last value. It is shared, so that it also grows when a key is released and joined again.
+ * It follows the clock, which leaves gaps for the tab that withdraws a value on this one's behalf.
  */
 let lastNumber = 0;
 
@@ -70,6 +72,7 @@ export class Presence {
     this.#context = context;
     this.#key = key;
     this.#onRelease = onRelease;
+    bindMembers(this);
     this.#unwatch = context.events.watch({ kind: "presence", key, receive: (event) => this.#receive(event) });
   }
 
@@ -111,7 +114,8 @@ export class Presence {
   async #publish() {
     const { connection, events, id, report } = this.#context;
     if (this.#ownJson === undefined || !events.online) return;
-    const body = { client: id, number: ++lastNumber, value: JSON.parse(this.#ownJson) };
+    lastNumber = Math.max(lastNumber + 2, Date.now());
+    const body = { client: id, number: lastNumber, value: JSON.parse(this.#ownJson) };
     try {
       await connection.post(`/v1/presence/${encodeURIComponent(this.#key)}`, body);
     } catch (error) {
@@ -122,10 +126,12 @@ export class Presence {
   }
 
   /** @param {PresenceEvent<T>} event */
-  #receive({ client: id, user, number, value, joined, left, error }) {
+  #receive({ client, user, number, value, joined, left, error }) {
     if (error) return this.#context.report(fromReply(error, this.#key));
     this.#isConnected = true;
-    const isOwn = id === this.#context.id;
+    const isOwn = client === this.#context.id;
+    // Everybody sees a client's ID, and could send it as their own. The server vouches only for the user.
+    const id = JSON.stringify([user, client]);
     // The end of this client's previous stream can be announced after the start of the new one.
     if (joined || (left && isOwn)) this.#publisher.wake();
     if (joined || isOwn) return;
@@ -133,7 +139,7 @@ export class Presence {
     const known = this.#peers.get(id);
     if (known && number <= known.number) return;
     const isSame = known && JSON.stringify(known.peer.value) === JSON.stringify(value);
-    this.#peers.set(id, { ...known, peer: isSame ? known.peer : Object.freeze({ id, user, value }), number });
+    this.#peers.set(id, { ...known, peer: isSame ? known.peer : Object.freeze({ id: client, user, value }), number });
     this.#dropAfter(id, SILENCE_MS);
     this.#update();
   }

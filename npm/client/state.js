@@ -2,7 +2,7 @@
 //
 // The storage has three kinds of records:
 // - `delta-ID`: a delta. Tabs only append these, because the state of one tab may lack the deltas of another.
-// - `unsaved-PAGE-N`: a marker. The first N changes of a page load are not all confirmed by the server.
+// - `unsaved-PAGE-N`: a marker of changes that the server has not confirmed; see `markers.js`.
 // - `remote`: the generation of the key on the server, which shows whether it was deleted since.
 //
 // While the connection lasts, deltas travel one by one. After a gap, both sides exchange their versions.
@@ -12,16 +12,18 @@
 import { Parts } from "../lib/parts.js";
 import { fromBase64, randomId, toBase64 } from "./bytes.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
+import { MARKER_PREFIX, Markers, idOf } from "./markers.js";
 import { Observable } from "./observable.js";
-import { TAKEOVER_DELAY_MS } from "./outbox.js";
 import { Task } from "./task.js";
+import { TAKEOVER_DELAY_MS } from "./timeouts.js";
+import { STATE_PREFIX, batchesOf } from "./unopened.js";
 
 /** @import { Context } from "./client.js" */
 /** @import { Records } from "./device.js" */
+/** @import { Marker } from "./markers.js" */
 /** @import { Replica, Schema, StateHandle } from "./types.js" */
 
 /** @typedef {{ generation?: string, removed?: boolean }} Remote */
-/** @typedef {[page: string, changes: number]} Marker */
 
 /**
  * A message to the other tabs.
@@ -42,9 +44,6 @@ const MAX_QUEUE_BYTES = 256 * 1024;
 
 /** The origin of the changes that this module joins. */
 const SYNC = Symbol("quipu-crdt/client");
-
-/** @param {Marker} marker */
-const idOf = ([page, changes]) => `unsaved-${page}-${changes}`;
 
 /** A list of deltas with a limit in bytes. */
 class DeltaQueue {
@@ -71,15 +70,19 @@ export class StateSync {
   error;
   #context;
   #group;
+  #path;
   #schema;
+  /** The encoding of an empty replica, in base64. @type {string | undefined} */
+  #empty;
   #page = randomId();
   #changes = 0;
   /** @type {Remote} */
   #remote = {};
   /** Resolves when `#remote` is stored. @type {Promise<unknown> | undefined} */
   #storingRemote;
-  /** The markers of all pages. @type {Map<string, number>} */
-  #unsaved = new Map();
+  #unsaved = new Markers();
+  /** Deltas of other pages that may be unsaved, and have parts that this page lacks. @type {Uint8Array[]} */
+  #foreign = [];
   /** Local deltas for the next request. @type {DeltaQueue | undefined} undefined if some are missing */
   #outgoing = new DeltaQueue();
   /** Deltas of the server that wait for the reply to an exchange. @type {DeltaQueue | undefined} */
@@ -94,7 +97,8 @@ export class StateSync {
   #takeover;
   /** @type {(() => void) | undefined} */
   #unwatch;
-  #sender = new Task(() => this.#send());
+  #isDiscarded = false;
+  #sender;
   #flags = new Observable(() => [this.loaded, this.saved, this.removed, this.error]);
 
   /**
@@ -105,9 +109,11 @@ export class StateSync {
   constructor(context, key, schema) {
     this.key = key;
     this.#context = context;
-    this.#group = `state:${key}`;
+    this.#group = STATE_PREFIX + key;
+    this.#path = `/v1/states/${encodeURIComponent(key)}`;
     this.#schema = schema;
     this.replica = createReplica(schema);
+    this.#sender = new Task(() => this.#send(), context.connection.escalate);
     if (!context.connection.site) this.#sender.stop();
   }
 
@@ -121,7 +127,7 @@ export class StateSync {
 
   /** Reads the storage, starts synchronizing, and returns the replica with the members of a handle. */
   async load() {
-    const { device, events } = this.#context;
+    const { device, events, unopened } = this.#context;
     const handle = this.#extendReplica();
     await device.open(
       this.#group,
@@ -129,6 +135,8 @@ export class StateSync {
       (message) => this.#hear(message),
       () => this.#allRecords(),
     );
+    unopened?.forget(this.key);
+
     this.replica.observe(({ delta, local, origin }) => {
       // A delta that the application has joined is new to the storage and to the server, like a local one.
       if (local || origin !== SYNC) this.#share(delta);
@@ -146,7 +154,13 @@ export class StateSync {
     this.#sender.stop();
     clearTimeout(this.#takeover);
     this.#context.device.release(this.#group);
+    if (!this.saved && !this.#isDiscarded) this.#context.unopened?.adopt(this.key, this.#unsaved, this.error);
     this.#context.forget(this.key);
+  }
+
+  /** Tries again after a refusal, because a new token may have more rights. */
+  retry() {
+    if (this.error) this.#exchangeSoon();
   }
 
   #extendReplica() {
@@ -195,12 +209,14 @@ export class StateSync {
   #restoreFrom(records) {
     for (const [id, record] of records) {
       if (id === "remote") this.#remote = record;
-      else if (id.startsWith("unsaved")) this.#mark(record);
+      else if (id.startsWith(MARKER_PREFIX)) this.#unsaved.add(record);
       else this.#storedDeltas++;
     }
     for (const [id, delta] of records) {
       try {
-        if (id.startsWith("delta")) this.replica.join(delta, SYNC);
+        if (!id.startsWith("delta")) continue;
+        this.replica.join(delta, SYNC);
+        if (!this.saved && !this.#knows(delta)) this.#foreign.push(delta);
       } catch (error) {
         const message = `the stored copy is damaged or of another type (${error}); use another storage`;
         throw new QuipuError("WRONGTYPE", message, { key: this.key });
@@ -212,6 +228,7 @@ export class StateSync {
   #allRecords() {
     /** @type {Records} */
     const records = new Map([...this.#unsaved].map((marker) => [idOf(marker), marker]));
+    for (const delta of this.#foreign) records.set(`delta-${randomId()}`, delta);
     return records.set("remote", this.#remote).set(`delta-${randomId()}`, this.replica.encode());
   }
 
@@ -219,7 +236,8 @@ export class StateSync {
   #hear({ delta, unsaved, saved = [], remote, discarded }) {
     if (delta) this.#join(delta);
     if (unsaved) {
-      this.#mark(unsaved);
+      this.#unsaved.add(unsaved);
+      if (delta && !this.#knows(delta)) this.#foreign.push(delta);
       // The other tab may close before it has sent the change.
       clearTimeout(this.#takeover);
       this.#takeover = setTimeout(() => this.saved || this.#exchangeSoon(), TAKEOVER_DELAY_MS);
@@ -242,7 +260,7 @@ export class StateSync {
   #share(delta) {
     /** @type {Marker} */
     const unsaved = [this.#page, ++this.#changes];
-    this.#mark(unsaved);
+    this.#unsaved.add(unsaved);
     if (!this.#unwatch) {
       const message = "the state was released, so this change is not saved; open it again";
       return this.#context.report(new QuipuError("CLOSED", message, { key: this.key }));
@@ -282,14 +300,23 @@ export class StateSync {
    * @param {Records} records
    */
   #compact(records) {
-    const replica = /** @type {{ knows?: (delta: Uint8Array) => boolean }} */ (this.replica);
-    // A later release of the application may have stored parts that this one would drop.
-    const known = [...records].filter(
-      ([id, delta]) => id.startsWith("delta") && (replica.knows?.(delta) ?? true),
-    );
+    const known = [...records].filter(([id, delta]) => id.startsWith("delta") && this.#knows(delta));
     /** @type {Records} */
     const changes = new Map(known.map(([id]) => [id, undefined]));
     return changes.set(`delta-${randomId()}`, this.#merge(known.map(([, delta]) => delta)));
+  }
+
+  /**
+   * Returns false for a delta with parts that the replica drops. Another page may have opened more parts.
+   *
+   * @param {Uint8Array} delta
+   */
+  #knows(delta) {
+    try {
+      return /** @type {{ knows?: (delta: Uint8Array) => boolean }} */ (this.replica).knows?.(delta) ?? true;
+    } catch {
+      return false;
+    }
   }
 
   /** @param {Uint8Array[]} deltas */
@@ -328,16 +355,10 @@ export class StateSync {
     }
   }
 
-  /** @param {Marker} marker */
-  #mark([page, changes]) {
-    this.#unsaved.set(page, Math.max(changes, this.#unsaved.get(page) ?? 0));
-  }
-
   /** @param {Marker[]} markers */
   #unmark(markers) {
-    for (const [page, changes] of markers) {
-      if ((this.#unsaved.get(page) ?? 0) <= changes) this.#unsaved.delete(page);
-    }
+    this.#unsaved.confirm(markers);
+    if (this.saved) this.#foreign = [];
   }
 
   /** @param {Remote} remote */
@@ -370,14 +391,19 @@ export class StateSync {
 
   #abandon() {
     this.#remote = { removed: true };
+    this.#isDiscarded = true;
     this.release();
     this.#changed();
   }
 
   // The server
 
-  /** @param {{ delta?: string, error?: string }} event without these fields, it asks for an exchange */
-  #receive({ delta, error }) {
+  /** @param {{ delta?: string, version?: string | null, error?: string }} event */
+  #receive({ delta, version, error }) {
+    // There is nothing to compare while neither side has the key, or this device knows of its removal.
+    const isUnused = this.loaded && this.saved && !this.error && !this.#remote.generation;
+    if (version === null && (isUnused || this.removed)) return;
+
     if (error) this.#setError(fromReply(error, this.key));
     else if (delta === undefined) this.#exchangeSoon();
     else if (this.#needsExchange || this.removed) return;
@@ -396,7 +422,7 @@ export class StateSync {
   }
 
   async #send() {
-    if (this.removed) return;
+    if (this.removed && !(await this.#hasReturned())) return;
     try {
       if (this.#needsExchange || !this.#outgoing) await this.#exchange();
       else if (this.#outgoing.deltas.length > 0) await this.#sendDeltas(this.#outgoing.deltas);
@@ -414,6 +440,26 @@ export class StateSync {
     }
   }
 
+  /** Returns true if the removed generation is on the server again, as after a restore from a backup. */
+  async #hasReturned() {
+    const { generation } = this.#remote;
+    if (!this.#needsExchange || !generation) return false;
+
+    this.#needsExchange = false;
+    try {
+      const reply = await this.#context.connection.post(this.#path, { generation });
+      if (reply.generation !== generation || !this.#unwatch || !this.removed) return !this.removed;
+    } catch (error) {
+      if (isRefusal(error)) return false;
+      this.#needsExchange = true;
+      throw error;
+    }
+
+    this.#needsExchange = true;
+    this.#setRemote({ generation });
+    return true;
+  }
+
   /** @param {Uint8Array[]} deltas */
   async #sendDeltas(deltas) {
     /** @type {Marker} */
@@ -426,16 +472,19 @@ export class StateSync {
   /** Fetches what this replica lacks, and then sends what the server lacks. */
   async #exchange() {
     const earlierError = this.error;
-    const version = await this.#pull();
+    const { version, pulled } = await this.#pull();
     const markers = [...this.#unsaved];
+    const foreign = [...this.#foreign];
     this.#outgoing = new DeltaQueue();
+
     // Deleted text is of no use to the server, and could keep the request too large for ever.
     if (markers.length > 0) this.replica.dropHistory?.();
     // Without local changes, the site may still lack something: it can lag, or be restored from a backup.
     if (markers.length > 0 || !this.#isReadOnly) {
-      const delta = toBase64(version ? this.replica.since(fromBase64(version)) : this.replica.encode());
+      const delta = version ? this.replica.since(fromBase64(version)) : this.replica.encode();
       try {
-        if (delta !== this.#emptyDelta()) await this.#upload(delta, !version);
+        if (foreign.length > 0 || this.#hasNews(delta, pulled)) await this.#upload(toBase64(delta), !version);
+        for (const deltas of batchesOf(foreign)) await this.#post("post", { deltas });
       } catch (error) {
         this.#isReadOnly = isRefusal(error) && error.code === "NOPERM" && markers.length === 0;
         if (!this.#isReadOnly) throw error;
@@ -446,6 +495,21 @@ export class StateSync {
   }
 
   /**
+   * Returns true if a delta has more than the one that the site has just sent. A delta is not empty just
+   * because the site has everything: that of a text has all its deletions.
+   *
+   * @param {Uint8Array} delta
+   * @param {Uint8Array | undefined} pulled
+   */
+  #hasNews(delta, pulled) {
+    if (toBase64(delta) === this.#emptyDelta()) return false;
+    return this.#withEmpty((site) => {
+      if (pulled) site.join(pulled);
+      return site.join(delta);
+    });
+  }
+
+  /**
    * Sends a delta, once the device knows the generation that gets it.
    *
    * @param {string} delta
@@ -453,31 +517,32 @@ export class StateSync {
    */
   async #upload(delta, mayBeMissing) {
     try {
-      if (mayBeMissing) await this.#post({ delta: this.#emptyDelta(), create: true });
+      if (mayBeMissing) await this.#post("post", { delta: this.#emptyDelta(), create: true });
     } catch (error) {
       // An earlier release of the server does not know `create`.
       if (!isRefusal(error) || error.status !== 400) throw error;
     }
 
     await this.#storingRemote;
-    await this.#post({ delta });
+    await this.#post("delta", { delta });
   }
 
   #emptyDelta() {
-    return toBase64(this.#withEmpty((empty) => empty.encode()));
+    return (this.#empty ??= toBase64(this.#withEmpty((empty) => empty.encode())));
   }
 
-  /** Joins what this replica lacks. Returns the server's version, unless the key is missing. */
+  /** Joins what this replica lacks. Returns that delta and the server's version, unless the key is missing. */
   async #pull() {
     this.#needsExchange = false;
     // Events may belong to a new state under the same key. Only the reply shows that.
     const incoming = (this.#incoming = new DeltaQueue());
     try {
-      const { delta, version } = await this.#post({ version: toBase64(this.replica.version()) });
-      if (delta) this.#accept(fromBase64(delta));
+      const { delta, version } = await this.#post("compare", { version: toBase64(this.replica.version()) });
+      const pulled = delta ? fromBase64(delta) : undefined;
+      if (pulled) this.#accept(pulled);
       if (!this.#needsExchange) incoming.deltas.forEach((later) => this.#accept(later));
       this.loaded = true;
-      return version;
+      return { version, pulled };
     } finally {
       this.#incoming = undefined;
       this.#changed();
@@ -485,15 +550,13 @@ export class StateSync {
   }
 
   /**
-   * @param {{ delta?: string, version?: string, create?: boolean }} body
+   * @param {"post" | "compare" | "delta"} verb
+   * @param {{ delta?: string, deltas?: string[], version?: string, create?: boolean }} body
    * @returns {Promise<{ delta?: string, version?: string }>}
    */
-  async #post(body) {
+  async #post(verb, body) {
     const generation = (this.#sentGeneration = this.#remote.generation);
-    const reply = await this.#context.connection.post(`/v1/states/${encodeURIComponent(this.key)}`, {
-      ...body,
-      generation,
-    });
+    const reply = await this.#context.connection.request({ verb, path: this.#path, body: { ...body, generation } });
     if (!this.#unwatch || !("news" in reply)) throw new Error("the reply is not valid, or no longer needed");
     if (reply.generation && reply.generation !== this.#remote.generation)
       this.#setRemote({ generation: reply.generation });

@@ -1,5 +1,11 @@
+import { QuipuError } from "./errors.js";
+import { LASTING_MS } from "./timeouts.js";
+
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 5000;
+
+/** The server's `Retry-After` for a client beyond its rate. */
+const RATE_LIMIT_DELAY_MS = 1000;
 
 /**
  * Returns the delay before a retry: exponential, with jitter so that clients do not return all at once.
@@ -17,12 +23,19 @@ export class Task {
   #isRunning = false;
   #isStopped = false;
   #failures = 0;
+  /** The time from which the current failures count as lasting. */
+  #lastingAt = 0;
+  #onLasting;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
-  /** @param {() => Promise<unknown>} step resolves to true if work remains */
-  constructor(step) {
+  /**
+   * @param {() => Promise<unknown>} step resolves to true if work remains
+   * @param {(error: unknown) => void} [onLasting] called when the server keeps responding with errors
+   */
+  constructor(step, onLasting) {
     this.#step = step;
+    this.#onLasting = onLasting;
   }
 
   /** Runs the step, after the current step or backoff. */
@@ -52,10 +65,26 @@ export class Task {
       try {
         if ((await this.#step()) === true) this.#isWanted = true;
         this.#failures = 0;
-      } catch {
-        if (!this.#isStopped) this.#timer = setTimeout(() => this.wake(), backoff(this.#failures++));
+        this.#lastingAt = 0;
+      } catch (error) {
+        if (!this.#isStopped) this.#retryLater(error);
       }
     }
     this.#isRunning = false;
+  }
+
+  /** @param {unknown} error */
+  #retryLater(error) {
+    const status = error instanceof QuipuError ? error.status : undefined;
+    const delay = backoff(this.#failures++) + (status === 429 ? RATE_LIMIT_DELAY_MS : 0);
+    this.#timer = setTimeout(() => this.wake(), delay);
+    if (!status) return;
+
+    const now = Date.now();
+    this.#lastingAt ||= now + LASTING_MS;
+    if (now < this.#lastingAt) return;
+    // Each move to another site costs a comparison of all states, so the moves become rarer.
+    this.#lastingAt = now + Math.min(this.#failures * 1000, 60_000);
+    this.#onLasting?.(error);
   }
 }

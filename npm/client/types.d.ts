@@ -17,8 +17,13 @@ export interface Options {
    */
   token?: string | (() => string | Promise<string>);
   /**
+   * The user, as in the `sub` of the tokens. Without it, the client waits up to 2 s for a token to learn whose
+   * storage it opens, and then takes that of the device's last user.
+   */
+  user?: string;
+  /**
    * The name of the IndexedDB database, or the directory in Node. `null` keeps everything in memory.
-   * The default is derived from the alphabetically first site. Give each user of a device their own name.
+   * The default is derived from the alphabetically first site. Further users of a device get storages beside it.
    */
   storage?: string | null;
   /**
@@ -34,7 +39,7 @@ export declare class QuipuError extends Error {
   constructor(code: string, message: string, details?: { key?: string; command?: string[]; status?: number });
   /**
    * The server's code, such as `NOPERM`, or the client's: `TOOOLD`, `OUTBOXFULL`, `TOOMANYKEYS`, `STORAGE`,
-   * `TOKEN`, `TIMEOUT`, `CLOSED` or `HTTP`.
+   * `TOKEN`, `WRONGUSER`, `UNSAVED`, `TIMEOUT`, `CLOSED` or `HTTP`.
    */
   readonly code: string;
   readonly key?: string;
@@ -49,9 +54,14 @@ export interface Client {
   readonly online: boolean;
   /** The site that the client uses, or tries next. */
   readonly site: string | undefined;
-  /** True if the server has confirmed all commands, and all changes of the open states. */
+  /**
+   * True if the server has confirmed all changes in this user's storage, also those of keys that are not open.
+   * False until the storage is read.
+   */
   readonly saved: boolean;
-  /** Calls `listener` when `online`, `site` or `saved` has changed. Returns a function that unsubscribes. */
+  /** The keys with changes that the server has not confirmed, sorted. It is the same array until it changes. */
+  readonly unsavedKeys: readonly string[];
+  /** Calls `listener` when one of the four properties above has changed. Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void;
   /** Opens a state of the library: a class such as `Cart`, or named parts such as `{ title: Text }`. */
   open<S extends Schema>(key: string, schema: S): Promise<State<S>>;
@@ -73,6 +83,12 @@ export interface Client {
   refreshToken(): void;
   /** Disconnects. Unsaved changes stay in the storage, and the next client sends them. */
   close(): Promise<void>;
+  /**
+   * Closes this user's clients in all tabs, and deletes the user's data from the device, as at a logout.
+   *
+   * Rejects with `UNSAVED`, and changes nothing, if changes are not `saved`. With `force`, they are lost.
+   */
+  erase(options?: { force?: boolean }): Promise<void>;
 }
 
 /** The members that all open keys have. Opening a key again returns the same object. */

@@ -1,5 +1,6 @@
 // Helpers of the tests in Chromium.
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { after } from "node:test";
 import { serve } from "../../../examples/launcher/pages.js";
 import { launch } from "../browser.js";
@@ -32,14 +33,31 @@ export async function tab(context, url) {
 }
 
 /**
- * Lets the next POST request to `path` reach the server, and loses its response. Resolves once that is armed.
+ * Lets the next change of the page under `path` reach the server, and loses its reply together with the
+ * WebSocket. The page must hold the connection. Resolves once that is armed.
  */
 export async function loseNextReply(page, path) {
   const loss = { status: undefined };
-  const lose = async (route) => {
-    loss.status = (await route.fetch()).status();
-    await route.abort("connectionreset");
-  };
-  await page.context().route((url) => url.pathname.startsWith(path), lose, { times: 1 });
+  const name = `onLoss${randomUUID().slice(0, 8)}`;
+  await page.exposeFunction(name, (status) => (loss.status = status));
+  await page.evaluate(armLoss, [name, path === "/v1/states/" ? `post ${path}|delta ` : `post ${path}`]);
   return loss;
+}
+
+/** Runs in the page. */
+function armLoss([report, pattern]) {
+  const { send } = WebSocket.prototype;
+  WebSocket.prototype.send = function (text) {
+    const [, tag] = new RegExp(`^(\\d+ \\d+) (?:${pattern})`, "m").exec(text) ?? [];
+    if (tag) {
+      WebSocket.prototype.send = send;
+      this.onmessage = async ({ data }) => {
+        const [, status] = new RegExp(`^${tag} (\\d+)`, "m").exec(data) ?? [];
+        if (!status) return;
+        await window[report](status === "204" ? 200 : Number(status));
+        this.close();
+      };
+    }
+    send.call(this, text);
+  };
 }

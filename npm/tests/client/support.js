@@ -1,17 +1,17 @@
-// Helpers of the client's tests: devices, `redis-cli`, and a network that fails on demand.
+// Helpers of the client's tests: devices, and `redis-cli`.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual, promisify } from "node:util";
 import { connect } from "quipu-crdt/client";
 import { sign } from "quipu-crdt/token";
-import { PASSWORD, TOKEN_SECRET, listen } from "../../../examples/launcher/site.js";
+import { PASSWORD, TOKEN_SECRET } from "../../../examples/launcher/site.js";
 import { program } from "../programs.js";
+
+export { network } from "./network.js";
 
 export const tokenFor = (grant = { write: ["*"] }) => sign(TOKEN_SECRET, grant);
 
@@ -57,46 +57,4 @@ export function history(handle) {
   const values = [handle.value];
   handle.subscribe((value) => value === values.at(-1) || values.push(value));
   return values;
-}
-
-/** A proxy in front of a site. Its fields switch faults on and off. */
-export async function network(t, site) {
-  const held = [];
-  const link = {
-    isDown: false,
-    /** Called with the URL and body of each request except streams. "request" loses it, and "reply" loses its response. */
-    lose: () => undefined,
-    /** Delays the events, or the responses to other requests, until `release`. */
-    holding: undefined,
-    posts: [],
-    release() {
-      link.holding = undefined;
-      held.splice(0).forEach((send) => send());
-    },
-    cut() {
-      link.isDown = true;
-      server.closeAllConnections();
-    },
-  };
-  const server = createServer(async (incoming, response) => {
-    const body = await text(incoming).catch(() => undefined);
-    if (body === undefined) return;
-    const { method, headers, url } = incoming;
-    const isChange = method === "POST" && url !== "/v1/events";
-    const lost = isChange ? link.lose(url, body) : undefined;
-    if (link.isDown || lost === "request") return response.destroy();
-    if (isChange) link.posts.push(url);
-    const pass = (send) => link.holding === (isChange ? "replies" : "events") ? held.push(send) : send();
-    const outgoing = request(site.url + url, { method, headers, agent: false }, (reply) => {
-      if (lost) return response.destroy();
-      response.writeHead(reply.statusCode, reply.headers);
-      reply.on("data", (chunk) => pass(() => response.write(chunk)));
-      reply.on("end", () => pass(() => response.end())).on("error", () => response.destroy());
-    });
-    response.on("close", () => outgoing.destroy());
-    outgoing.on("error", () => response.destroy()).end(body);
-  });
-  link.url = `http://127.0.0.1:${await listen(server)}`;
-  t.after(() => server.close().closeAllConnections());
-  return link;
 }

@@ -1,0 +1,98 @@
+// The token of a client: fetching it, and checking that it is that of the client's user.
+import { fromBase64 } from "./bytes.js";
+import { QuipuError } from "./errors.js";
+import { RESPONSE_TIMEOUT_MS } from "./timeouts.js";
+
+/** @import { Options } from "./types.js" */
+
+/** The time for which a failure is remembered, so that a thousand waiting keys do not each ask for a token. */
+const RETRY_DELAY_MS = 500;
+
+export class Credentials {
+  #option;
+  #check;
+  /** @type {Promise<string> | undefined} */
+  #fetched;
+  /** @type {Promise<string> | undefined} */
+  #checked;
+  #retryAt = Infinity;
+
+  /**
+   * @param {Options["token"]} option
+   * @param {(user: string | undefined) => Promise<void>} check rejects if the client belongs to another user
+   */
+  constructor(option, check) {
+    this.#option = option ?? "";
+    this.#check = check;
+  }
+
+  /** Returns the current token. It is the same promise until the token is forgotten. */
+  token() {
+    if (Date.now() >= this.#retryAt) this.forget();
+    if (this.#checked) return this.#checked;
+
+    const checked = (this.#fetched ??= this.#fetch()).then(async (token) => {
+      await this.#check(userOf(token));
+      return token;
+    });
+    checked.catch(() => this.#checked === checked && (this.#retryAt = Date.now() + RETRY_DELAY_MS));
+    return (this.#checked = checked);
+  }
+
+  /** Returns the user of the current token, or nothing if there is no token. */
+  user() {
+    return (this.#fetched ??= this.#fetch()).then(userOf, () => undefined);
+  }
+
+  /**
+   * Makes the next request fetch a new token.
+   *
+   * @param {Promise<string>} [rejected] the token that the server has rejected; a later one is kept
+   */
+  forget(rejected = this.#checked) {
+    if (rejected !== this.#checked) return;
+    this.#fetched = this.#checked = undefined;
+    this.#retryAt = Infinity;
+  }
+
+  async #fetch() {
+    const option = this.#option;
+    let timer;
+    const timeout = new Promise((_, reject) => (timer = setTimeout(reject, RESPONSE_TIMEOUT_MS, "timeout")));
+    try {
+      const token = await Promise.race([(async () => (typeof option === "function" ? option() : option))(), timeout]);
+      if (typeof token === "string" && /^[ -~]*$/.test(token.trim())) return token.trim();
+      throw new TypeError("a token is a string of ASCII characters");
+    } catch (error) {
+      throw new QuipuError("TOKEN", `no token is available (${error}); changes wait until there is one`);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
+
+/**
+ * Returns the claims of a JWT without checking its signature, or nothing for a password.
+ *
+ * @param {string} token
+ * @returns {Record<string, unknown> | undefined}
+ */
+export function claimsOf(token) {
+  try {
+    const [, claims, signature] = token.split(".");
+    const bytes = fromBase64(claims.replace(/-/g, "+").replace(/_/g, "/"));
+    return signature ? (JSON.parse(new TextDecoder().decode(bytes)) ?? undefined) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns the subject of a token: "" if it names none, and nothing for a password.
+ *
+ * @param {string} token
+ */
+function userOf(token) {
+  const claims = claimsOf(token);
+  return claims && String(claims.sub ?? "");
+}

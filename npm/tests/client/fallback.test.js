@@ -1,0 +1,14 @@
+// The tests of the client in Node again, where no WebSocket can be opened.
+
+globalThis.WebSocket = class Refused {
+  constructor() {
+    setTimeout(() => this.onerror());
+  }
+
+  close() {}
+};
+
+await import("./keys.test.js");
+await import("./states.test.js");
+await import("./device.test.js");
+await import("./connection.test.js");
