@@ -1,7 +1,7 @@
-// Measures one server with 1,000 connected clients: `node bench/clients.js PROGRAM [CLIENTS] [SECONDS]`, after `npm run build`.
+// Measures one server with 1,000 connected clients: `node bench/clients.js PROGRAM [CLIENTS] [SECONDS] [http]`, after `npm run build`.
 //
-// Each client has a token and an event stream. It watches a counter that all share, and a text and its presence with nine
-// others. The script speaks HTTP itself, so that each client has connections of its own. It reads the server's CPU time and
+// Each client has a token and a WebSocket, or with `http` an event stream. It watches a counter that all share, and a text and
+// its presence with nine others. The script speaks the protocols itself, which costs less than the real client. It reads the server's CPU time and
 // memory from Linux's /proc, and fails if any client ends with another value than the server.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -15,8 +15,9 @@ import { createInterface } from "node:readline";
 import { text as readText } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Text } from "quipu-crdt";
+import WebSocket from "ws";
 
-const [PROGRAM = "quipu", CLIENTS = "1000", SECONDS = "10"] = process.argv.slice(2);
+const [PROGRAM = "quipu", CLIENTS = "1000", SECONDS = "10", TRANSPORT = "socket"] = process.argv.slice(2);
 const PER_TEXT = 10;
 const SECRET = randomBytes(32).toString("hex");
 /** The unit of CPU times in /proc, in milliseconds. */
@@ -82,6 +83,45 @@ class Client {
   }
 }
 
+class SocketClient extends Client {
+  /** @type {Map<number, (reply: any) => void>} */
+  pending = new Map();
+  lastId = 0;
+  unfinished = "";
+
+  async connect() {
+    this.socket = new WebSocket(`ws://127.0.0.1:${this.port}/v1/socket`);
+    this.socket.on("error", () => {}).on("message", (data) => this.read(String(data)));
+    await once(this.socket, "open");
+
+    const keys = { key: "likes", source: this.source, state: this.key, presence: this.key, client: this.id };
+    await this.ask(`auth ${this.token}`);
+    await this.ask(`watch ${JSON.stringify(keys)}`);
+  }
+
+  /** @param {string} path @param {object} [body] */
+  call(path, body) {
+    return this.socket && body ? this.ask(`post ${path} ${JSON.stringify(body)}`) : super.call(path, body);
+  }
+
+  /** @param {string} request */
+  ask(request) {
+    this.socket?.send(`1 ${++this.lastId} ${request}\n`);
+    return new Promise((resolve) => this.pending.set(this.lastId, resolve));
+  }
+
+  /** @param {string} text */
+  read(text) {
+    const lines = (this.unfinished + text).split("\n");
+    this.unfinished = lines.pop() ?? "";
+    for (const line of lines.filter(Boolean)) {
+      const [, id, word, body] = /^1 (\d+) (event|20\d) ?(.*)/.exec(line) ?? assert.fail(line);
+      if (word === "event") void this.receive(JSON.parse(body));
+      else this.pending.get(Number(id))?.(JSON.parse(body || "{}"));
+    }
+  }
+}
+
 /** @param {Uint8Array} bytes */
 function base64(bytes) {
   return Buffer.from(bytes).toString("base64");
@@ -122,7 +162,8 @@ async function converge(clients) {
 
 /** @param {number} port @param {number | undefined} pid */
 async function measure(port, pid) {
-  const clients = Array.from({ length: Number(CLIENTS) }, (_, number) => new Client(port, number));
+  const Type = TRANSPORT === "http" ? Client : SocketClient;
+  const clients = Array.from({ length: Number(CLIENTS) }, (_, number) => new Type(port, number));
   const typists = clients.filter((_, number) => number % PER_TEXT === 0);
   const events = () => clients.reduce((sum, client) => sum + client.events, 0);
   /** @type {Record<string, () => Promise<unknown>>} */
