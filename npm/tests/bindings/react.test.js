@@ -181,6 +181,30 @@ test("a refusal reaches `error` and `onError`, and a new token keeps the client"
   await eventually(state, [undefined, true, false]);
 });
 
+test("another user gets another client, and the first user's changes wait in their storage", async () => {
+  const show = (user) =>
+    page.evaluate((user) => {
+      const spy = (results) => Object.assign(globalThis, { results });
+      // A token that never arrives keeps the client offline.
+      const token = () => new Promise(() => {});
+      flushSync(() => render(app({ sites: location.origin, user, token }, h(Keys, { id: "users", spy }))));
+    }, user);
+  const unsavedKeys = () => page.evaluate(() => results.status.unsavedKeys);
+
+  await show("ada");
+  await shows("offline 0||0||-|");
+  await page.evaluate(() => void results.cart.handle.add("milk"));
+  await eventually(unsavedKeys, ["cart:users"]);
+
+  await show("bob");
+  await shows("offline 0||0||-|");
+  assert.deepEqual(await unsavedKeys(), []);
+
+  await show("ada");
+  await shows("offline 1||0||-|");
+  await eventually(unsavedKeys, ["cart:users"]);
+});
+
 test("a plain replica needs no provider, and can be replaced", async () => {
   for (const content of ["one", "two"]) {
     await page.evaluate(() => render(h(Plain, { text: (globalThis.text = new Text()) })));
