@@ -12,7 +12,15 @@ import { Site, TOKEN_SECRET, listen } from "./site.js";
 /**
  * @typedef {object} Application
  * @property {URL} directory has `index.html`, `page.js` and `page.css`
- * @property {Grant} grant the rights of a visitor
+ * @property {Grant | ((user: string | null) => Grant)} grant the rights of a visitor
+ */
+
+/**
+ * @typedef {object} Deployment
+ * @property {string[]} pages the address of the application, for each site
+ * @property {string[]} urls the address at which a page reaches each site
+ * @property {Site[]} sites
+ * @property {() => Promise<unknown>} close
  */
 
 const PACKAGE = fileURLToPath(new URL("../../npm/", import.meta.url));
@@ -51,31 +59,46 @@ async function bundle(entries, define) {
 }
 
 /**
+ * Starts sites that the pages reach without a proxy.
+ *
+ * @param {string[]} names
+ * @param {string[]} pages the address of the application's server, for each site
+ * @returns {Promise<Deployment>}
+ */
+async function direct(names, pages) {
+  const sites = await Site.startCluster(names, pages);
+  const close = () => Promise.all(sites.map((site) => site.kill()));
+  return { pages, urls: sites.map(({ url }) => url), sites, close };
+}
+
+/**
  * Starts two sites, and serves the application once for each. Each page prefers its own site.
  *
  * The pages have different ports, so a browser keeps their storage apart, like that of two devices.
  *
  * @param {Application} application
+ * @param {typeof direct} [deploy] starts the sites
  */
-export async function serve({ directory, grant }) {
+export async function serve({ directory, grant }, deploy = direct) {
   const html = readFileSync(new URL("index.html", directory), "utf8");
   const files = await bundle([new URL("page.js", directory), new URL("page.css", directory)]);
   const constants = { "self.FILES": JSON.stringify(["/", ...Object.keys(files)]) };
   Object.assign(files, await bundle([new URL("service-worker.js", import.meta.url)], constants));
   const servers = SITES.map(() => createServer());
-  const pages = (await Promise.all(servers.map(listen))).map((port) => `http://127.0.0.1:${port}`);
-  const sites = await Site.startCluster(SITES, pages);
+  const addresses = (await Promise.all(servers.map(listen))).map((port) => `http://127.0.0.1:${port}`);
+  const deployment = await deploy(SITES, addresses);
   servers.forEach((server, index) => {
-    const order = index === 0 ? sites : [...sites].reverse();
-    const [urls, names] = [order.map(({ url }) => url), order.map(({ name }) => name)];
+    const [urls, names] = [deployment.urls, SITES].map((list) => (index === 0 ? list : [...list].reverse()));
     const attributes = `data-sites="${urls}" data-names="${names}"`;
     /** @type {Record<string, string>} */
     const own = { ...files, "/": html.replace("<body", `<body ${attributes}`) };
     server.on("request", ({ url = "/" }, response) => {
-      const [path] = url.split("?");
-      // A real application checks its login here.
-      if (path === "/token")
-        return response.writeHead(200, { "cache-control": "no-store" }).end(sign(TOKEN_SECRET, grant));
+      const [path, query] = url.split("?");
+      if (path === "/token") {
+        // A real application takes the user from its session, and never from the address.
+        const rights = typeof grant === "function" ? grant(new URLSearchParams(query).get("user")) : grant;
+        return response.writeHead(200, { "cache-control": "no-store" }).end(sign(TOKEN_SECRET, rights));
+      }
       if (!Object.hasOwn(own, path)) return response.writeHead(404).end();
       response
         .writeHead(200, { "content-type": `${MEDIA_TYPES[extname(path)]}; charset=utf-8` })
@@ -84,7 +107,7 @@ export async function serve({ directory, grant }) {
   });
   const close = async () => {
     for (const server of servers) server.close().closeAllConnections();
-    await Promise.all(sites.map((site) => site.kill()));
+    await deployment.close();
   };
-  return { pages, sites, close };
+  return { ...deployment, close };
 }

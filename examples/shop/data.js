@@ -1,18 +1,32 @@
-// All data code of the shop: storage, other tabs, reconnection and synchronization included.
+// The data code of the shop: storage, other tabs, reconnection, synchronization and login included.
 import { Cart } from "quipu-crdt";
-import { connect } from "quipu-crdt/client";
+import { connect, open } from "quipu-crdt/client";
 
-export const server = connect(document.body.dataset.sites?.split(",") ?? [], {
-  token: async () => (await fetch("/token")).text(),
-});
+const sites = document.body.dataset.sites?.split(",") ?? [];
+export const connectAs = (/** @type {string} */ user) =>
+  connect(sites, { user, token: async () => (await fetch(`/token?user=${user}`)).text() });
 
-// Ada's devices share the cart. It is a CRDT, so a removal keeps what another device has added meanwhile.
-export const cart = await server.open("cart:ada", Cart);
+// A client belongs to one user, so all tabs reload after a login or a logout. The name is stored for an offline start.
+export const user = localStorage.getItem("user");
+export const server = connectAs(user ?? "guest");
+addEventListener("storage", () => localStorage.getItem("user") !== user && location.reload());
 
-// The back end may delete the key, for example after an order. This device then starts with an empty cart.
-const forgetIfRemoved = () => cart.removed && cart.discard().then(() => location.reload());
-cart.subscribe(forgetIfRemoved);
-forgetIfRemoved();
+// A guest's cart stays on the device. A user's devices share theirs. It is a CRDT, so a removal keeps what another device
+// has added meanwhile.
+export const guestCart = await open("cart:guest", Cart);
+export const cart = user ? await server.open(`cart:${user}`, Cart) : guestCart;
+
+// A second join changes nothing. So the guest's cart is joined at each page load, and kept until the server has it.
+if (user && guestCart.value.length > 0) {
+  const merge = () => {
+    cart.join(guestCart.encode());
+    if (!cart.saved) return;
+    for (const stop of stops) stop();
+    void guestCart.discard();
+  };
+  const stops = [cart.subscribe(merge), guestCart.subscribe(merge)];
+  merge();
+}
 
 // All visitors share the likes. They are ordinary counters of the server.
 export const likesOf = (/** @type {string} */ product) => server.counter(`likes:${product}`);

@@ -1,7 +1,9 @@
 // The user interface of the shop. It reads `value`, calls `add` and `setQuantity`, and redraws in
 // `subscribe`.
 import { find, frame } from "../launcher/frame.js";
-import { cart, likesOf, server } from "./data.js";
+import { logIn, logOut } from "./account.js";
+import { cart, likesOf, server, user } from "./data.js";
+import { handleRemoval } from "./removal.js";
 
 const PRODUCTS = [
   { id: "sencha", name: "Sencha", about: "Green, fresh and grassy", cents: 850, hue: 110 },
@@ -67,7 +69,18 @@ function showCart() {
   find("#total").textContent = price(total);
 }
 
+function showAccount() {
+  const askToLose = () => confirm("Some changes have not reached the shop yet. Log out, and lose them?");
+  find("aside h2").textContent = user ? "Ada’s cart" : "Your cart";
+  find("#guest").hidden = user !== null;
+  find("#account").textContent = user ? "Log out" : "Log in as Ada";
+  find("#account").onclick = () => (user ? logOut(askToLose) : logIn("ada"));
+  find("#account").hidden = false;
+}
+
+if (user) handleRemoval();
 frame(server);
+showAccount();
 cart.subscribe(showCart);
 showCart();
 await Promise.all(PRODUCTS.map(showProduct));

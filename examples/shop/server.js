@@ -3,7 +3,8 @@
 /** @type {import("../launcher/pages.js").Application} */
 export const application = {
   directory: new URL(".", import.meta.url),
-  grant: { user: "ada", write: ["cart:ada", "likes:*"] },
+  // The server's limits apply to each user, so a real shop gives each guest a name of their own.
+  grant: (user) => (user === "ada" ? { user, write: ["cart:ada", "likes:*"] } : { user: "guest", write: ["likes:*"] }),
 };
 
 export const commands = ["GET likes:sencha", "QUIPU.STATE GET cart:ada"];

@@ -3,24 +3,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { application } from "../../../examples/notes/server.js";
 import { codeLines } from "../../bench/browsers/lines.js";
+import { notes, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
 import { eventually, redis } from "./support.js";
 
 const { browser, pages, sites } = await start(application);
 const [paris, tokyo] = sites;
 
-const status = (page) => page.locator("#status").textContent();
-const peers = (page) => page.locator("#peers li").allTextContents();
-const shown = async (page) => ({
-  title: await page.locator("input").inputValue(),
-  body: await page.locator("textarea").inputValue(),
-});
-const stored = async (site) => JSON.parse((await redis(site, "QUIPU.STATE", "GET", "note:trip")) || "null");
-
-async function type(page, field, place, text) {
-  await page.locator(`${field}:enabled`).press(place);
-  await page.keyboard.type(text);
-}
+const { peers, shown, stored, type } = notes;
 
 test("the data code has at most 30 lines", () =>
   assert.ok(codeLines(new URL("data.js", application.directory)) <= 30));
@@ -91,4 +81,23 @@ test("two offline tabs keep each other's keystrokes through a compaction", async
   assert.ok(records < 500, `${records} records`);
   await context.setOffline(false);
   await eventually(async () => counts((await stored(tokyo)) ?? { body: "" }), [510, 510]);
+});
+
+test("a deleted note returns only if it has unsaved edits, and the user agrees", async (t) => {
+  const ada = await tab(await profile(t, browser), pages[0]);
+  const remove = () => redis(paris, "DEL", "note:trip");
+  const title = () => ada.evaluate(() => document.querySelector("input:enabled")?.value).catch(() => "reloading");
+  await type(ada, "input", "Control+a", "Old");
+  await eventually(async () => [(await stored(paris))?.title, await status(ada)], ["Old", "Saved at paris"]);
+
+  await ada.context().setOffline(true);
+  await type(ada, "input", "End", "!");
+  await remove();
+  ada.once("dialog", (dialog) => dialog.accept());
+  await ada.context().setOffline(false);
+  await eventually(async () => [(await stored(paris))?.title, await status(ada)], ["Old!", "Saved at paris"]);
+
+  await remove();
+  await eventually(title, "");
+  assert.equal(await redis(paris, "EXISTS", "note:trip"), "0");
 });

@@ -3,47 +3,35 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { application } from "../../../examples/shop/server.js";
 import { codeLines } from "../../bench/browsers/lines.js";
+import { click, shop, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
 import { eventually, redis } from "./support.js";
 
 const { browser, pages, sites } = await start(application);
 const [paris, tokyo] = sites;
 
-const click = (page, name) => page.getByRole("button", { name, exact: true }).click();
-const status = (page) => page.locator("#status").textContent();
+const { shown, stored } = shop;
 
-/** Returns the likes of Sencha, and the cart. */
-const shown = (page) =>
-  page.evaluate(() => [
-    document.querySelector("#products output")?.value,
-    Object.fromEntries(
-      [...document.querySelectorAll("#cart li:not([hidden])")].map((line) => [
-        line.dataset.product,
-        Number(line.querySelector("output").value),
-      ]),
-    ),
-  ]);
+/** Returns the pages of two devices at the two sites, with an empty shop. The laptop has logged in. */
+async function devices(t) {
+  await redis(paris, "DEL", "cart:ada", "likes:sencha");
+  await eventually(() => redis(tokyo, "EXISTS", "cart:ada", "likes:sencha"), "0");
+  const phone = await tab(await profile(t, browser), pages[0]);
+  const laptop = await tab(await profile(t, browser), pages[1]);
+  await shop.logIn(laptop);
 
-async function stored(site) {
-  const { lines } = JSON.parse((await redis(site, "QUIPU.STATE", "GET", "cart:ada")) || '{"lines":[]}');
-  return [
-    await redis(site, "GET", "likes:sencha"),
-    Object.fromEntries(lines.map(({ product, quantity }) => [product, quantity])),
-  ];
+  const everywhere = (...expected) =>
+    eventually(() => Promise.all([shown(phone), shown(laptop), stored(paris), stored(tokyo)]), Array(4).fill(expected));
+  await eventually(() => Promise.all([phone, laptop].map(status)), ["Saved at paris", "Saved at tokyo"]);
+  return { phone, laptop, everywhere };
 }
 
 test("the data code has at most 30 lines", () =>
   assert.ok(codeLines(new URL("data.js", application.directory)) <= 30));
 
 test("a cart and likes survive lost replies, an offline reload and a killed home", async (t) => {
-  const phone = await tab(await profile(t, browser), pages[0]);
-  const laptop = await tab(await profile(t, browser), pages[1]);
-  const everywhere = (...expected) =>
-    eventually(
-      () => Promise.all([shown(phone), shown(laptop), stored(paris), stored(tokyo)]),
-      Array(4).fill(expected),
-    );
-  await eventually(() => Promise.all([phone, laptop].map(status)), ["Saved at paris", "Saved at tokyo"]);
+  const { phone, laptop, everywhere } = await devices(t);
+  await shop.logIn(phone);
 
   for (const [path, button] of [
     ["/v1/sources/", "Like Sencha"],
@@ -71,10 +59,89 @@ test("a cart and likes survive lost replies, an offline reload and a killed home
   );
   await paris.start();
   await everywhere("3", { assam: 2, mint: 1 });
-
-  await redis(paris, "DEL", "cart:ada");
-  await eventually(
-    () => Promise.all([phone, laptop].map((page) => shown(page).catch(() => "reloading"))),
-    Array(2).fill(["3", {}]),
-  );
 });
+
+test("a guest's cart joins the user's once, also offline, in two tabs and with reloads", async (t) => {
+  const { phone, laptop, everywhere } = await devices(t);
+  await click(laptop, "Add Assam");
+  const second = await tab(phone.context(), pages[0]);
+  await phone.context().setOffline(true);
+  for (const button of ["Add Assam", "Add Mint", "Add Oolong", "Like Sencha"]) await click(phone, button);
+  await eventually(() => shown(second), ["1", { assam: 1, oolong: 1, mint: 1 }]);
+
+  await shop.logIn(phone);
+  await shop.belongsTo(second, "Ada’s cart");
+  await click(phone, "Remove Oolong");
+  await eventually(async () => (await shown(second))[1], { assam: 1, mint: 1 });
+  for (const page of [phone, second]) await page.reload();
+  await eventually(async () => (await shown(phone))[1], { assam: 1, mint: 1 });
+
+  await phone.context().setOffline(false);
+  await everywhere("1", { assam: 2, mint: 1 });
+  await eventually(() => status(phone), "Saved at paris");
+
+  // The guest's cart does not come back with a reload after an order either.
+  await redis(paris, "DEL", "cart:ada");
+  await everywhere("1", {});
+  await click(laptop, "Add Rooibos");
+  await everywhere("1", { rooibos: 1 });
+  await phone.reload();
+  await everywhere("1", { rooibos: 1 });
+});
+
+test("a logout asks before it loses changes, and leaves nothing of the user in any tab", async (t) => {
+  const { phone, everywhere } = await devices(t);
+  await shop.logIn(phone);
+  await click(phone, "Add Assam");
+  await everywhere("0", { assam: 1 });
+  await eventually(() => status(phone), "Saved at paris");
+  await click(phone, "Log out");
+  await shop.belongsTo(phone, "Your cart");
+  await eventually(() => shown(phone), ["0", {}]);
+
+  const second = await tab(phone.context(), pages[0]);
+  await phone.context().setOffline(true);
+  await click(phone, "Add Mint");
+  await shop.logIn(phone);
+  await eventually(() => shown(phone), ["0", { mint: 1 }]);
+  await shop.belongsTo(second, "Ada’s cart");
+
+  for (const answer of ["dismiss", "accept"]) {
+    await eventually(() => status(phone), "Offline, with unsaved changes");
+    await Promise.all([phone.waitForEvent("dialog").then((dialog) => dialog[answer]()), click(phone, "Log out")]);
+  }
+  for (const page of [phone, second]) {
+    await shop.belongsTo(page, "Your cart");
+    await eventually(() => shown(page), ["0", {}]);
+  }
+  assert.equal(await phone.evaluate(() => localStorage.length), 0);
+
+  await phone.context().setOffline(false);
+  await shop.logIn(phone);
+  await everywhere("0", { assam: 1 });
+});
+
+for (const command of [["DEL", "cart:ada"], ["PEXPIRE", "cart:ada", "1"]]) {
+  test(`after ${command[0]}, only the additions that the server never got return`, async (t) => {
+    const { phone, laptop, everywhere } = await devices(t);
+    await shop.logIn(phone);
+    const second = await tab(phone.context(), pages[0]);
+    await click(phone, "Add Assam");
+    await click(laptop, "Add Oolong");
+    await everywhere("0", { assam: 1, oolong: 1 });
+    await eventually(() => status(phone), "Saved at paris");
+
+    await phone.context().setOffline(true);
+    await click(phone, "More Assam");
+    await click(second, "Add Mint");
+    await eventually(() => shown(phone), ["0", { assam: 2, oolong: 1, mint: 1 }]);
+    await phone.reload();
+
+    await redis(paris, ...command);
+    await eventually(() => shown(laptop), ["0", {}]);
+    await eventually(() => Promise.all(sites.map((site) => redis(site, "EXISTS", "cart:ada"))), ["0", "0"]);
+    await phone.context().setOffline(false);
+    await everywhere("0", { assam: 1, mint: 1 });
+    await eventually(() => shown(second), ["0", { assam: 1, mint: 1 }]);
+  });
+}
