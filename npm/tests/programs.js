@@ -11,6 +11,8 @@ const INSTALL = {
   firefox: "apt-get install firefox-esr",
   geckodriver: "micromamba create -p DIR -c conda-forge geckodriver, and add DIR/bin to the PATH",
   go: "apt-get install golang-go, or micromamba create -p DIR -c conda-forge go",
+  "nats-server": "cargo xtask setup, and add target/tools/usr/sbin to the PATH",
+  nginx: "cargo xtask setup, and add target/tools/usr/sbin to the PATH",
   python3: "apt-get install python3",
   "redis-cli": "apt-get install redis-tools",
 };

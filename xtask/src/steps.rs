@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::command::{cargo, run};
 use crate::toolchain::{MACOS, WASM};
-use crate::tools::{self, CC, CHROMIUM, GIT, GO, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
+use crate::tools::{self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::{
     clients, determinism, end_to_end, engines, failover, fuzz, jobs, lessons, lint, macos, museum, npm,
     packages, proofs, readme, releases, runtimes, rust_tests, sentinel, soak, study, views, web,
@@ -65,7 +65,7 @@ const TESTS: Step = step("tests", "Run the tests of the workspace", &[], rust_te
 const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 const NPM_MODULES: Tool = Tool::NodeModules("npm");
 const WEB_MODULES: Tool = Tool::NodeModules("web");
-const NPM_TOOLS: &[Tool] = &[NODE, NPM, CHROMIUM, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)];
+const BUNDLER_TOOLS: &[Tool] = &[NODE, NPM, CHROMIUM, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)];
 
 #[rustfmt::skip]
 const TEST: &[Step] = &[
@@ -91,7 +91,8 @@ const CHECK: &[Step] = &[
     step("clippy", "Clippy on all targets, with all features and with none", &[], clippy),
     step("course", "Build the course, and test it in Node and Chromium",
         &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM)], web::check),
-    step("npm", "Build the npm package, and test it in Node and Chromium", NPM_TOOLS, npm::check),
+    step("npm", "Build the npm package, and test it in Node and Chromium",
+        &[NODE, NPM, CHROMIUM, NATS, NGINX, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)], npm::check),
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
     step("proofs", "Check the proofs with Coq, unless these have passed here before",
@@ -120,7 +121,8 @@ const LONG: &[Step] = &[
             Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),
             Tool::Conda("geckodriver")],
         web::check_all),
-    step("bundlers", "Install the npm package in a fresh project of each bundler", NPM_TOOLS, npm::check_bundlers),
+    step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
+        npm::check_bundlers),
     step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),
     step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
     step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks),

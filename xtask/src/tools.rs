@@ -52,6 +52,7 @@ pub(crate) const GIT: Tool = Tool::Debian("git", "git");
 pub(crate) const GO: Tool = Tool::Conda("go");
 pub(crate) const NATS: Tool = Tool::Unpacked("nats-server", "nats-server");
 pub(crate) const NEXTEST: Tool = Tool::Conda("cargo-nextest");
+pub(crate) const NGINX: Tool = Tool::Unpacked("nginx", "nginx");
 pub(crate) const NODE: Tool = Tool::Debian("node", "nodejs");
 pub(crate) const NPM: Tool = Tool::Debian("npm", "npm");
 pub(crate) const PYTHON: Tool = Tool::Debian("python3", "python3");
