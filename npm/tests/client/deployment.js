@@ -32,7 +32,8 @@ export const behindNginx = (configuration) => async (names, applications) => {
   for (const [index, name] of names.entries()) {
     const flags = ["--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
     const port = await consecutivePorts(2 * CORES);
-    const site = new Site(name, port, port + CORES, flags);
+    // A process forwards to a holder on its own host, which must not be the other site.
+    const site = new Site(name, port, port + CORES, [...flags, "--announce", `${["127.0.0.1", "localhost"][index]}:${port}`]);
     await site.start();
     await eventually(() => fetch(`http://127.0.0.1:${port + CORES + 1}/ready`).then(({ ok }) => ok, () => false));
     sites.push(site);
