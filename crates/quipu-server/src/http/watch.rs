@@ -226,7 +226,9 @@ impl Watcher {
     /// Asks the server for invalidations, and queues the keys under the prefixes.
     fn track(&mut self, caller: &HttpClient) {
         let prefixes = &self.watch.prefixes;
-        prefixes.iter().for_each(|prefix| self.unsent.add_prefix(prefix));
+        for prefix in prefixes {
+            self.unsent.add_prefix(prefix);
+        }
 
         // Each read asks for one invalidation of its key. With prefixes, each commit visits every reader.
         let scope = if prefixes.is_empty() {
