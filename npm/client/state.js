@@ -234,7 +234,7 @@ export class StateSync {
 
   /** @param {Message} message */
   #hear({ delta, unsaved, saved = [], remote, discarded }) {
-    if (delta) this.#join(delta);
+    // The join calls listeners, which must not take the change for a saved one.
     if (unsaved) {
       this.#unsaved.add(unsaved);
       if (delta && !this.#knows(delta)) this.#foreign.push(delta);
@@ -242,6 +242,7 @@ export class StateSync {
       clearTimeout(this.#takeover);
       this.#takeover = setTimeout(() => this.saved || this.#exchangeSoon(), TAKEOVER_DELAY_MS);
     }
+    if (delta) this.#join(delta);
     this.#unmark(saved);
     if (remote) {
       const wasRemoved = this.removed;

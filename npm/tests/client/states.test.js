@@ -228,11 +228,13 @@ describe("states", { concurrency: true }, () => {
     const [closing, staying] = [device(t, link, { storage }), device(t, paris, { storage })];
     const text = await staying.open("tabs", Text);
     await staying.sync();
+    const flags = [];
+    text.observe(() => flags.push(text.saved));
     (await closing.open("tabs", Text)).insert(0, "hello");
     await closing.close();
     await eventually(() => [text.value, text.saved], ["hello", false]);
     await staying.sync();
-    assert.equal(await stored(paris, "tabs"), "hello");
+    assert.deepEqual([await stored(paris, "tabs"), flags], ["hello", [false]]);
   });
 
   test("a reader follows a state, and its own change is refused", async (t) => {
