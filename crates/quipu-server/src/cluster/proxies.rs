@@ -29,7 +29,7 @@ pub(crate) struct Proxies {
 #[derive(Default)]
 pub(crate) struct ProxyLink {
     pub(crate) queue: FrameQueue,
-    /// True from a failed attempt to connect until one succeeds. No request waits for the link meanwhile.
+    /// True from a failure until the next connection begins. No request waits for the link meanwhile.
     pub(crate) is_down: Cell<bool>,
     pub(crate) last_request: Cell<u64>,
     /// The requests without an outcome, by their numbers.
@@ -90,5 +90,27 @@ fn notify(key: Vec<u8>, readers: &BTreeSet<u64>, clients: &Clients) {
     for client in readers.iter().filter_map(|reader| clients.get(*reader)) {
         // A client that reads too slowly is disconnected.
         client.send(Push::Stale { keys: Some(Rc::clone(&keys)), is_redirected: false });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::logging::{Level, Logger};
+    use crate::registry::Client;
+
+    #[test]
+    fn the_readers_of_a_quiet_key_are_forgotten_when_they_have_left() {
+        let mut clients = Clients::new(Logger::new(Rc::new(|_, _| {}), Level::Warning));
+        let client = clients.add(Client::default());
+        let mut messages = client.open_queue();
+        let mut readers = KeyReaders::default();
+
+        (client.id..10_000).for_each(|reader| readers.add(b"quiet", reader, &clients));
+        assert!(readers.by_key[&b"quiet"[..]].len() <= MIN_SWEEP + 1);
+
+        readers.invalidate(b"quiet", &clients);
+        readers.invalidate_all(&clients);
+        assert!(messages.try_recv().is_ok() && messages.try_recv().is_err());
     }
 }

@@ -190,6 +190,42 @@ fn a_user_needs_the_right_at_both_servers() {
 }
 
 #[test]
+fn a_token_works_where_the_default_user_cannot_log_in() {
+    let machine = start(2, "");
+    machine.client(1).expect(&[("ACL SETUSER default off", "+OK")]);
+    assert_eq!(Page::at(&machine, 0).count("foo"), 0);
+}
+
+#[test]
+fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
+    let machine = start(2, "--requirepass sesame");
+    let status = |process: u16, prefix: &str| {
+        let line = format!("HEAD /v1/events?prefix={prefix}");
+        request(machine.port + HTTP + process, &line, "Authorization: Bearer sesame\r\n", "").status
+    };
+    assert_eq!([0, 1].map(|process| status(process, "cart:")), [400, 400]);
+    assert_eq!([0, 1].map(|process| status(process, "%7Bfoo%7D:")), [400, 200]);
+}
+
+#[test]
+fn a_read_that_a_script_has_held_up_is_repeated() {
+    for (processes, holder) in [(1, 0), (2, 1)] {
+        let machine = start(processes, "");
+        let page = Page::at(&machine, 0);
+        let mut client = machine.client(holder);
+        client.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK")]);
+        client.send(b"EVAL 'while true do end' 0\r\n");
+        let is_busy = || page.request("GET /v1/counters/foo", &json!({})).body["code"] == "BUSY";
+        wait_for("the script", || is_busy().then_some(()));
+
+        let mut events = page.events("state=foo");
+        assert!(is_busy());
+        machine.client(holder).expect(&[("SCRIPT KILL", "+OK")]);
+        assert_eq!(events.next(), json!({ "state": "foo", "version": null }));
+    }
+}
+
+#[test]
 fn a_holder_serves_only_servers_with_its_password_or_secret() {
     for (options, status) in [("--requirepass sesame", 503), ("--requirepass sesame --secret shared", 200)] {
         let machine = start(2, options);

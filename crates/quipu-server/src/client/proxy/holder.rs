@@ -99,7 +99,9 @@ impl ServedProxy {
     }
 
     async fn answer(&self, request: ProxyRequest) -> ProxyOutcome {
-        if !self.server.borrow().acl.users().get(&request.user).is_some_and(User::is_on) {
+        // Tokens act as the default user even if nobody can log in as that.
+        let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
+        if !self.server.borrow().acl.users().get(&request.user).is_some_and(is_enabled) {
             let error = b"-NOPERM the user is missing or disabled at the server that holds this key\r\n";
             return ProxyOutcome::Replied { replies: ByteBuf::from(*error), is_last: true };
         }

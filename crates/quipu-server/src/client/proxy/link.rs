@@ -104,10 +104,9 @@ async fn wait_for_server(handle: ServerHandle, range: u16) {
 async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
     let place = format!("{address} for HTTP clients");
     while server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&address)) {
-        let connected = connect(&server, &address).await;
-        link.is_down.set(connected.is_err());
-        match connected {
+        match connect(&server, &address).await {
             Ok((reader, writer)) => {
+                link.is_down.set(false);
                 server.borrow_mut().global.logger.forget(&place);
                 // The next attempt to connect finds the reason, if it lasts.
                 tokio::select! {
@@ -115,15 +114,13 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
                     _ = read_all(&server, &link, BufReader::new(reader)) => {}
                 }
                 abandon(&server, &link, || ProxyOutcome::Unknown);
-                // A silent holder would keep new requests waiting for a second timeout.
-                link.is_down.set(true);
             }
             Err(error) => {
                 server.borrow_mut().global.logger.link_state(&place, &error.to_string());
                 abandon(&server, &link, || ProxyOutcome::NotRun);
-                sleep(RETRY_INTERVAL).await;
             }
         }
+        sleep(RETRY_INTERVAL).await;
     }
 
     abandon(&server, &link, || ProxyOutcome::NotRun);
@@ -159,6 +156,7 @@ async fn read_all(
 
 /// Ends the requests of a link without a connection. Its readers would miss changes, so they read again.
 fn abandon(server: &ServerHandle, link: &ProxyLink, outcome: fn() -> ProxyOutcome) {
+    link.is_down.set(true);
     link.queue.clear();
     for sender in link.pending.take().into_values() {
         // The client may have left.

@@ -17,6 +17,7 @@ use crate::cluster::proxies::{ProxyLink, ProxyOutcome};
 use crate::registry::outgoing::MAX_IN_MEMORY;
 use crate::registry::{Buffer, Outgoing};
 use crate::server::ServerHandle;
+use crate::slots::Range;
 
 /// The time between two attempts at a range that is moving, and their number. Announcements take half a second.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -67,7 +68,10 @@ impl AnyRange<'_> {
     pub(crate) async fn execute(&mut self, input: Vec<u8>) -> Vec<u8> {
         let units = {
             let server = self.server.borrow();
-            let ranges = server.global.config.range(0).filter(|_| !self.session.transaction().is_open());
+            // Without sharding, a failed read needs its invalidation too.
+            let whole = || self.is_tracking().then_some(Range { number: 0, count: 1 });
+            let ranges = server.global.config.range(0).or_else(whole);
+            let ranges = ranges.filter(|_| !self.session.transaction().is_open());
             ranges.and_then(|ranges| divide(&input, ranges, &server.acl.renames))
         };
         if let Some(units) = units {
