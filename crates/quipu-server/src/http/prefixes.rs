@@ -10,10 +10,10 @@ use crate::slots::{hash_tag, slot};
 /// Fails if another server can have a key with one of the prefixes. The stream would miss it silently.
 pub(super) fn require_prefixes(server: &Server, prefixes: &[Text]) -> Result<(), Problem> {
     let Some(ranges) = &server.ranges else { return Ok(()) };
-    let serves = |range: u16| ranges.serves(range, server.shards.holds(range));
+    let is_served = |range: u16| ranges.serves(range, server.shards.holds(range));
     let is_here = |prefix: &Text| match hash_tag(&prefix.0) {
-        Some(_) => serves(ranges.range(0).of_slot(slot(&prefix.0)).number),
-        None => ranges.range(0).all().all(|range| serves(range.number)),
+        Some(_) => is_served(ranges.range(0).of_slot(slot(&prefix.0)).number),
+        None => ranges.range(0).all().all(|range| is_served(range.number)),
     };
     if prefixes.iter().all(is_here) {
         return Ok(());

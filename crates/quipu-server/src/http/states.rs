@@ -179,16 +179,15 @@ pub(super) async fn news(caller: &mut HttpClient, key: &[u8], cursor: &mut Vec<u
         reply => reply.parts().into_iter(),
     };
     *cursor = parts.next().and_then(Reply::text).unwrap_or_default().0;
-    match parts.next().and_then(Base64::of) {
-        Some(delta) => (!delta.0.is_empty()).then_some(StateNews::Delta(delta)),
-        None => {
-            let version = caller.call(&[COMMAND, b"VERSION", key]).await;
-            if version.is_unavailable() {
-                // Without a cursor, the next read sends the version.
-                cursor.clear();
-                return None;
-            }
-            Some(StateNews::Version(Base64::of(version)))
-        }
+    if let Some(delta) = parts.next().and_then(Base64::of) {
+        return (!delta.0.is_empty()).then_some(StateNews::Delta(delta));
     }
+
+    let version = caller.call(&[COMMAND, b"VERSION", key]).await;
+    if version.is_unavailable() {
+        // Without a cursor, the next read sends the version.
+        cursor.clear();
+        return None;
+    }
+    Some(StateNews::Version(Base64::of(version)))
 }

@@ -72,10 +72,13 @@ impl Events {
     }
 
     pub(crate) fn next(&mut self) -> Value {
-        let mut line = String::new();
+        let (mut line, mut keepalives) = (String::new(), 0);
         while !line.starts_with("data: ") {
             line.clear();
             assert!(self.0.read_line(&mut line).unwrap() > 0, "the stream has ended");
+            // They come every 15 seconds, so the socket's timeout never ends the wait.
+            keepalives += usize::from(line == ":\n");
+            assert!(keepalives < 3, "no event arrives");
         }
         serde_json::from_str(&line["data: ".len()..]).unwrap()
     }

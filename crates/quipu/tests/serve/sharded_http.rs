@@ -112,9 +112,9 @@ fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
 struct Frozen(String);
 
 impl Frozen {
-    fn new(process: impl ToString) -> Self {
-        signal("-STOP", &process.to_string());
-        Self(process.to_string())
+    fn new(process: String) -> Self {
+        signal("-STOP", &process);
+        Self(process)
     }
 }
 
@@ -278,10 +278,14 @@ fn all_streams_share_one_connection() {
     let page = Page::at(&machine, 0);
     machine.client(0).expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
     let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
-    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "type": "none" })));
+    for events in &mut streams {
+        until(events, &json!({ "type": "none" }));
+    }
 
     machine.client(1).expect(&[("INCR foo", ":1")]);
-    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": "1" })));
+    for events in &mut streams {
+        until(events, &json!({ "value": "1" }));
+    }
     let connections: u32 = info(&machine, 1, "total_connections_received").parse().unwrap();
     assert!(connections < 10, "{connections}");
 }
@@ -322,7 +326,6 @@ fn a_transaction_stores_its_own_errors() {
 
 /// Sends random batches to random pages. A lost response makes the next batch begin at the same command.
 fn send_with_losses(seed: u64, pages: &[Page]) {
-    println!("seed {seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
     let keys = ["foo", "bar", "c", "{foo}2", "{bar}2"];
     let mut command = |_| match (rng.u8(..8), keys[rng.usize(..keys.len())]) {
@@ -337,8 +340,13 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
         let end = (confirmed + rng.usize(1..15)).min(commands.len());
         let results = pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
         for (index, result) in (confirmed..).zip(results) {
-            assert_eq!(result["error"].is_null(), commands[index][0] == "INCR", "{index}: {result}");
-            assert_eq!(errors.entry(index).or_insert_with(|| result["error"].clone()), &result["error"]);
+            assert_eq!(
+                result["error"].is_null(),
+                commands[index][0] == "INCR",
+                "seed {seed}, {index}: {result}"
+            );
+            let first = errors.entry(index).or_insert_with(|| result["error"].clone());
+            assert_eq!(*first, result["error"], "seed {seed}, {index}");
         }
         confirmed = if rng.bool() { end } else { confirmed };
     }
@@ -346,7 +354,7 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
     for (page, key) in pages.iter().flat_map(|page| keys.map(|key| (page, key))) {
         let count = commands.iter().filter(|command| **command == json!(["INCR", key])).count();
         let key = key.replace('{', "%7B").replace('}', "%7D");
-        wait_for(&format!("{count} at {key}"), || (page.count(&key) == count).then_some(()));
+        wait_for(&format!("{count} at {key}, seed {seed}"), || (page.count(&key) == count).then_some(()));
     }
 }
 
@@ -369,7 +377,7 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     cart.next();
 
     let holder = info(&machine, 1, "process_id");
-    let supervisor = Frozen::new(machine.supervisor());
+    let supervisor = Frozen::new(machine.supervisor().to_string());
     signal("-KILL", &holder);
     let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
     let batch = json!({ "first": 1, "commands": commands });
@@ -410,7 +418,7 @@ fn two_sharded_sites_count_once_and_see_each_other() {
     let site = |name| start(2, &format!("--site {name} {}", nats.option()));
     let paris = site("paris");
     let ada = Page::at(&paris, 0);
-    ["foo", "bar"].iter().for_each(|key| _ = ada.count(key));
+    assert_eq!(["foo", "bar"].map(|key| ada.count(key)), [0, 0]);
     let tokyo = site("tokyo");
     let bob = Page::at(&tokyo, 1);
 
@@ -461,6 +469,25 @@ fn pages_follow_a_range_that_moves() {
         // The streams must also hear of a change that follows their last reads.
         sent += 1;
         page.send(sent, &[json!(["INCR", "foo"])]);
-        streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": sent.to_string() })));
+        for events in &mut streams {
+            until(events, &json!({ "value": sent.to_string() }));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_new_range_reports_changes_to_earlier_streams() {
+    let nats = Nats::start();
+    let server = |name, held| start(1, &format!("--ranges 3 --hold {held} --site {name} {}", nats.option()));
+    let (ann, bob) = (server("ann", "0"), server("bob", "1,2"));
+    let page = Page::at(&ann, 0);
+    let mut events = page.events("key=foo");
+    events.next();
+    wait_for("the move", || move_range(2, bob.port, ann.port).ok());
+
+    for count in 1..=5 {
+        page.ask("POST /v1/counters/foo", &json!({}));
+        until(&mut events, &json!({ "value": count.to_string() }));
     }
 }

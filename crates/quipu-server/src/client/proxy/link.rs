@@ -87,7 +87,9 @@ pub(super) fn invalidate_later(handle: &ServerHandle, range: u16, keys: &[&[u8]]
         spawn(wait_for_server(Rc::clone(handle), range));
         KeyReaders::default()
     });
-    keys.iter().for_each(|key| readers.add(key, client, &global.clients));
+    for key in keys {
+        readers.add(key, client, &global.clients);
+    }
 }
 
 async fn wait_for_server(handle: ServerHandle, range: u16) {
