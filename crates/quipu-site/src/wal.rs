@@ -32,6 +32,11 @@ pub trait Wal {
     /// Returns the entry at a position before the end, or `None` if it cannot be read.
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>>;
 
+    /// Does the same for a caller that needs only the frame's header. The bytes of a large frame may end after it.
+    fn skim(&mut self, position: WalOffset) -> Option<Entry<'_>> {
+        self.read(position)
+    }
+
     /// Appends a frame at the time `now`.
     fn append(&mut self, frame: Frame, now: SteadyTime);
 }

@@ -38,6 +38,9 @@ const INITIAL_INPUT: usize = 4 << 10;
 /// one commit and one write.
 const PIPELINE_INPUT: usize = 64 << 10;
 
+/// The largest factor by which the buffer for input grows when a command has announced a long argument.
+const MAX_GROWTH: usize = 64;
+
 /// Longest command, and most input read while a client reads no replies. In bytes, as in Redis.
 const MAX_COMMAND: usize = 1 << 30;
 
@@ -460,19 +463,27 @@ struct InputBuffer<'a> {
 }
 
 impl InputBuffer<'_> {
-    /// Reads once. A large buffer grows towards `needed` in smaller steps than a `Vec` takes.
+    /// Reads once. A large buffer grows towards `needed`.
     async fn read(&mut self, needed: usize) -> io::Result<usize> {
         let length = self.bytes.len();
         if length == self.bytes.capacity() && length >= MAX_READ_AHEAD {
-            let more = needed.saturating_sub(length).clamp(length / 4, length);
+            let more = next_capacity(length, needed) - length;
             self.bytes.try_reserve_exact(more).map_err(|_| io::ErrorKind::OutOfMemory)?;
         }
         let count = self.reader.read_buf(&mut self.bytes).await?;
         if self.bytes.len() == self.bytes.capacity() && self.bytes.len() < PIPELINE_INPUT {
             self.bytes.reserve_exact(self.bytes.len());
         }
-        self.client.buffers.set(Buffer::Input, self.bytes.len());
+        self.note_size();
         Ok(count)
+    }
+
+    /// Charges the input to the client. A large buffer counts whole, because most of it can still be empty.
+    fn note_size(&self) {
+        let capacity = self.bytes.capacity();
+        self.client
+            .buffers
+            .set(Buffer::Input, if capacity > MAX_READ_AHEAD { capacity } else { self.bytes.len() });
     }
 
     /// Lets `execute` run the commands after the position `done`, and advances that position.
@@ -505,14 +516,14 @@ impl InputBuffer<'_> {
             _ => input[executed..].to_vec(),
         };
         self.bytes.reserve_exact(INITIAL_INPUT);
-        self.client.buffers.set(Buffer::Input, self.bytes.len());
+        self.note_size();
         (executed, stop)
     }
 
     /// Keeps reading until the client sends no more. Pauses for ever once the input has the size `max`.
     async fn read_ahead(&mut self, max: usize) -> io::Result<()> {
         while self.bytes.len() < max {
-            if self.read(max).await? == 0 {
+            if self.read(max.min(2 * self.bytes.len())).await? == 0 {
                 return Ok(());
             }
         }
@@ -526,6 +537,15 @@ impl InputBuffer<'_> {
     fn remove(&mut self, length: usize) {
         self.bytes.drain(..length);
         self.bytes.shrink_to(MAX_READ_AHEAD);
-        self.client.buffers.set(Buffer::Input, self.bytes.len());
+        self.note_size();
     }
+}
+
+/// Returns the next capacity of a large buffer for input that is full.
+///
+/// The allocator keeps outgrown buffers for a while, so doubling would add up to the size of a value again. The
+/// steps are therefore few, and the last one is the largest. It has room for short arguments after the long one.
+fn next_capacity(length: usize, needed: usize) -> usize {
+    let step = if needed > length.saturating_mul(MAX_GROWTH) { needed / MAX_GROWTH } else { needed };
+    (step + PIPELINE_INPUT).max(length + length / 4)
 }

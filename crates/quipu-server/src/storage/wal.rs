@@ -6,9 +6,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
+use quipu_site::data_dir::{
+    Files, HEAD, SkimmedRecord, append_record, file_name, read_record, records, skim_record,
+};
 use quipu_site::{Entry, SteadyTime, Wal, WalOffset};
-use quipu_store::{Frame, Rope, keys_of};
+use quipu_store::{Frame, Rope, SharedBytes, keys_of};
 
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, OpenFile};
@@ -32,6 +34,8 @@ pub(crate) struct FileWal {
     recent_bytes: usize,
     /// The end of each recent frame that has shared values, and their length.
     shared: VecDeque<(WalOffset, usize)>,
+    /// The sum of these lengths.
+    shared_bytes: usize,
     /// The latest frame that was read from a file, and that file.
     read: Option<CachedFrame>,
     open: Option<(u64, OpenFile)>,
@@ -43,6 +47,14 @@ struct CachedFrame {
     next: WalOffset,
     since: SteadyTime,
     frame: Frame,
+    extent: Extent,
+}
+
+/// The part of a frame's bytes that is needed or present.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
+enum Extent {
+    Header,
+    Whole,
 }
 
 impl FileWal {
@@ -58,6 +70,7 @@ impl FileWal {
             recent: VecDeque::new(),
             recent_bytes: 0,
             shared: VecDeque::new(),
+            shared_bytes: 0,
             read: None,
             open: None,
         }
@@ -82,10 +95,11 @@ impl FileWal {
         let synced = self.synced();
         while let Some(&CachedFrame { next, ref frame, .. }) = self.recent.front()
             && next <= synced
-            && (next <= needed || self.recent_bytes + self.shared_after(WalOffset::ZERO) > MAX_CACHED)
+            && (next <= needed || self.cached_bytes() > MAX_CACHED)
         {
             self.recent_bytes -= frame.bytes.memory();
-            self.shared.pop_front_if(|(end, _)| *end == next);
+            self.shared_bytes -=
+                self.shared.pop_front_if(|(end, _)| *end == next).map_or(0, |(_, length)| length);
             self.recent.pop_front();
         }
         self.read.take_if(|cached| cached.next <= needed);
@@ -119,9 +133,15 @@ impl FileWal {
         }
     }
 
+    /// Returns an upper bound of the memory that only the recent frames keep. A value that a key still has costs
+    /// nothing here, whereas reading it from the file for a peer would make a second copy.
+    fn cached_bytes(&self) -> usize {
+        self.recent_bytes + self.shared_bytes.min(SharedBytes::memory_in_transit())
+    }
+
     /// Returns the length of the shared values in the recent frames after a position.
     fn shared_after(&self, position: WalOffset) -> usize {
-        self.shared.iter().filter(|(end, _)| *end > position).map(|(_, length)| length).sum()
+        self.shared.iter().rev().take_while(|(end, _)| *end > position).map(|(_, length)| length).sum()
     }
 
     /// Lists the segments again. Some that this side no longer needs may not be deleted yet.
@@ -131,25 +151,53 @@ impl FileWal {
         self.segments.retain(|base| *base >= begin.0);
     }
 
-    fn read_file(&mut self, position: WalOffset) -> io::Result<CachedFrame> {
-        self.read_from_known(position).or_else(|_| {
+    fn entry(&mut self, position: WalOffset, extent: Extent) -> Option<Entry<'_>> {
+        let at = self.recent.binary_search_by_key(&position, |cached| cached.position);
+        if at.is_err() {
+            // The previous frame can be large too, so it goes first.
+            self.read.take_if(|cached| cached.position != position || cached.extent < extent);
+            if self.read.is_none() {
+                self.read = Some(self.read_file(position, extent).ok()?);
+            }
+        }
+
+        let cached = if let Ok(at) = at { self.recent.get(at) } else { self.read.as_ref() };
+        cached.map(|cached| Entry { frame: &cached.frame, since: cached.since, next: cached.next })
+    }
+
+    fn read_file(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
+        self.read_from_known(position, extent).or_else(|_| {
             // The position may be in a file that is newer than the known segments.
             self.refresh_segments();
             self.open = None;
-            self.read_from_known(position)
+            self.read_from_known(position, extent).or_else(|error| match extent {
+                // The beginning of a frame with very many changes is no valid frame.
+                Extent::Header => self.read_from_known(position, Extent::Whole),
+                Extent::Whole => Err(error),
+            })
         })
     }
 
-    fn read_from_known(&mut self, position: WalOffset) -> io::Result<CachedFrame> {
+    fn read_from_known(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
         let base = self.segments.iter().rev().find(|base| **base <= position.0).copied().unwrap_or(0);
         let (_, file) = match &mut self.open {
             Some(open) if open.0 == base => open,
             other => other.insert((base, self.directory.open(&file_name("log", base))?)),
         };
-        let bytes = read_record(file, position.0 - base)?;
-        let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
-        let frame = Frame::from_bytes(record).map_err(io::Error::other)?;
-        Ok(CachedFrame { position, next: position + bytes.len() as u64, since: SteadyTime::ZERO, frame })
+        let record = match extent {
+            Extent::Header => skim_record(file, position.0 - base)?,
+            Extent::Whole => SkimmedRecord::Whole(read_record(file, position.0 - base)?),
+        };
+
+        let (frame, size, extent) = match record {
+            SkimmedRecord::Beginning { content, size } => (Frame::from_bytes(content), size, Extent::Header),
+            SkimmedRecord::Whole(bytes) => {
+                let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
+                (Frame::from_bytes(record), bytes.len() as u64, Extent::Whole)
+            }
+        };
+        let frame = frame.map_err(io::Error::other)?;
+        Ok(CachedFrame { position, next: position + size, since: SteadyTime::ZERO, frame, extent })
     }
 }
 
@@ -175,12 +223,11 @@ impl Wal for FileWal {
     }
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
-        let at = self.recent.binary_search_by_key(&position, |cached| cached.position);
-        if at.is_err() && self.read.as_ref().is_none_or(|cached| cached.position != position) {
-            self.read = Some(self.read_file(position).ok()?);
-        }
-        let cached = if let Ok(at) = at { self.recent.get(at) } else { self.read.as_ref() };
-        cached.map(|cached| Entry { frame: &cached.frame, since: cached.since, next: cached.next })
+        self.entry(position, Extent::Whole)
+    }
+
+    fn skim(&mut self, position: WalOffset) -> Option<Entry<'_>> {
+        self.entry(position, Extent::Header)
     }
 
     /// Appends a frame, which is written with the next call of [`FileWal::write`].
@@ -190,8 +237,15 @@ impl Wal for FileWal {
         self.recent_bytes += frame.bytes.memory();
         if let length @ 1.. = frame.bytes.shared_len() {
             self.shared.push_back((next, length));
+            self.shared_bytes += length;
         }
-        self.recent.push_back(CachedFrame { position: self.end, next, since: now, frame });
+        self.recent.push_back(CachedFrame {
+            position: self.end,
+            next,
+            since: now,
+            frame,
+            extent: Extent::Whole,
+        });
         self.end = next;
         if self.recent_bytes > MAX_CACHED || !self.shared.is_empty() {
             self.free_frames(WalOffset::ZERO);

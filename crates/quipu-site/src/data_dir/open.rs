@@ -3,10 +3,10 @@
 use std::{fmt, io};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{FrameError, Rope, Store};
+use quipu_store::{FrameError, Rope, SharedBytes, Store};
 
 use super::manifest::{Manifest, file_name};
-use super::record::{HEAD, Rest, records, rest};
+use super::record::{HEAD, Rest, parse_header, records, rest};
 use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
 use crate::protocol::WalOffset;
 use crate::site::Opened;
@@ -209,11 +209,57 @@ fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
 
 /// Reads the record at a position, with its header. Returns fewer bytes at the end of the file.
 pub fn read_record(file: &impl File, at: u64) -> io::Result<Rope> {
+    read_content(file, at, read_header(file, at)?)
+}
+
+/// The result of [`skim_record`].
+pub enum SkimmedRecord {
+    /// What [`read_record`] returns.
+    Whole(Rope),
+    /// A large record whose checksum is right.
+    Beginning {
+        /// The first bytes of its content.
+        content: Vec<u8>,
+        /// The size of the record with its header, in bytes.
+        size: u64,
+    },
+}
+
+/// Reads the record at a position, but keeps only the beginning of a large one.
+pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
+    let header = read_header(file, at)?;
+    let Some((length, sum)) = parse_header(&header).filter(|(length, _)| *length >= SharedBytes::MIN) else {
+        return read_content(file, at, header).map(SkimmedRecord::Whole);
+    };
+
+    let (mut content, mut part, mut checksum) = (Vec::new(), vec![0; PART], crc32fast::Hasher::new());
+    for from in (0..length).step_by(PART) {
+        let part = &mut part[..PART.min(length - from)];
+        if fill(file, at + (HEAD + from) as u64, part)? < part.len() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        checksum.update(part);
+        if from == 0 {
+            content.extend_from_slice(part);
+        }
+    }
+
+    if checksum.finalize() != sum {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    Ok(SkimmedRecord::Beginning { content, size: (HEAD + length) as u64 })
+}
+
+fn read_header(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; HEAD];
-    let head = fill(file, at, &mut bytes)?;
-    bytes.truncate(head);
-    let Some(length) = bytes.first_chunk().filter(|_| head == HEAD) else { return Ok(bytes.into()) };
-    let mut left = u32::from_le_bytes(*length) as usize;
+    let read = fill(file, at, &mut bytes)?;
+    bytes.truncate(read);
+    Ok(bytes)
+}
+
+/// Appends the content of the record at a position to the `bytes` of its header.
+fn read_content(file: &impl File, at: u64, mut bytes: Vec<u8>) -> io::Result<Rope> {
+    let Some((mut left, _)) = parse_header(&bytes) else { return Ok(bytes.into()) };
     // Memory is allocated for what is there, not for a length that may be damaged.
     if left > PART && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
         bytes.reserve_exact(left);

@@ -71,10 +71,15 @@ pub(super) fn first(bytes: &[u8]) -> Option<&[u8]> {
 
 /// Returns the content and the checksum of the record that begins here, if the bytes are a record.
 fn candidate(bytes: &[u8]) -> Option<(&[u8], u32)> {
-    let (head, rest) = bytes.split_first_chunk::<HEAD>()?;
-    let [a, b, c, d, sum @ ..] = *head;
-    let record = rest.get(..u32::from_le_bytes([a, b, c, d]) as usize)?;
-    (!record.is_empty()).then_some((record, u32::from_le_bytes(sum)))
+    let (length, sum) = parse_header(bytes)?;
+    let record = bytes[HEAD..].get(..length)?;
+    (!record.is_empty()).then_some((record, sum))
+}
+
+/// Returns the length and the checksum that the header of a record announces.
+pub(super) fn parse_header(bytes: &[u8]) -> Option<(usize, u32)> {
+    let [a, b, c, d, sum @ ..] = *bytes.first_chunk::<HEAD>()?;
+    Some((u32::from_le_bytes([a, b, c, d]) as usize, u32::from_le_bytes(sum)))
 }
 
 #[cfg(test)]

@@ -234,7 +234,7 @@ impl FrameProgress {
         while self.others < wal.end() && *steps > 0 {
             *steps -= 1;
             let at = self.others;
-            let Entry { frame, since, next } = wal.read(at).ok_or(Forgotten)?;
+            let Entry { frame, since, next } = wal.skim(at).ok_or(Forgotten)?;
             let author = frame.incarnation.node;
             let is_wanted = author != me.name && self.lacks(&(frame.incarnation, frame.last));
             if is_wanted && now.since(since) < PASS_ON_AFTER && !me.urgent.contains(&author) {
@@ -242,16 +242,16 @@ impl FrameProgress {
             }
             self.others = next;
             if is_wanted {
-                return Ok(wal.read(at).map(|entry| entry.frame));
+                return Ok(Some(wal.read(at).ok_or(Forgotten)?.frame));
             }
         }
         while self.own < me.until && *steps > 0 {
             *steps -= 1;
             let at = self.own;
-            let Entry { frame, next, .. } = wal.read(at).ok_or(Forgotten)?;
+            let Entry { frame, next, .. } = wal.skim(at).ok_or(Forgotten)?;
             self.own = next;
             if me.owns(frame.incarnation.node) && self.lacks(&(frame.incarnation, frame.last)) {
-                return Ok(wal.read(at).map(|entry| entry.frame));
+                return Ok(Some(wal.read(at).ok_or(Forgotten)?.frame));
             }
         }
         Ok(None)
@@ -266,7 +266,7 @@ impl FrameProgress {
         if let Some(lacked) = self.lacked.as_ref().filter(|lacked| lacked.position == position) {
             return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
         }
-        let Entry { frame, next, .. } = wal.read(position).ok_or(Forgotten)?;
+        let Entry { frame, next, .. } = wal.skim(position).ok_or(Forgotten)?;
         if !self.lacks(&(frame.incarnation, frame.last)) {
             return Ok(Some(next));
         }

@@ -1,6 +1,7 @@
 //! A large value takes at most twice its size in each process, whatever happens to it.
 
 use crate::buffers::peak;
+use crate::proxy::Proxy;
 use crate::{Client, Site, wait_for};
 
 /// The size of a value in megabytes. Two of them cause a snapshot.
@@ -56,6 +57,41 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
         site.restart();
         check(site, idle, "GET k", &second);
     }
+}
+
+#[test]
+fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_without_a_copy() {
+    let proxy = Proxy::start();
+    let announce = format!("--announce 127.0.0.1:{}", proxy.port);
+    let paris = Site::start("paris", &announce);
+    proxy.lead_to(paris.port);
+    let mut tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:0", proxy.port));
+    tokyo.until_member();
+    let (idle, value) = (peak(&paris), value(b'a'));
+    let has_one_copy =
+        |step| assert!(peak(&paris) - idle <= SIZE * 7 / 5, "{step}: {} MB", peak(&paris) - idle);
+
+    // Another value occupies the link, so the frame is on disk before the link takes it.
+    proxy.shape(0, Some(200_000));
+    let mut client = paris.client();
+    for (line, value) in [("SET other #", &value[..5 << 20]), ("SET k # EX 1000", &value)] {
+        send(&mut client, line, value);
+        assert_eq!(client.reply(), "+OK");
+    }
+    assert!(client.call("WAITAOF 1 0 0").starts_with("*[:1"));
+    client.expect(&[("INCR n", ":1")]);
+    has_one_copy("received");
+
+    proxy.shape(0, None);
+    client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
+    assert!(tokyo.client().call_for_bytes("GET k") == value);
+    has_one_copy("sent");
+
+    // Paris searches its WAL from the beginning for what the new process lacks.
+    tokyo.kill();
+    tokyo.restart();
+    client.expect(&[("INCR n", ":2"), ("WAIT 1 0", ":1")]);
+    has_one_copy("skipped");
 }
 
 #[test]
