@@ -111,7 +111,7 @@ describe("lasting failures", { concurrency: true }, () => {
     likes.add();
     cart.add("milk");
     await eventually(() => [cart.saved, likes.saved, client.errors.length > 0], [true, false, true]);
-    assert.match(client.errors[0].message, /home/);
+    assert.match(client.errors[0].message, /cannot be reached/);
 
     await home.start();
     await client.sync();
