@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use super::caller::{CallerHandle, HttpClient};
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::Text;
-use super::permits::admit_requests;
+use super::permits::charge_requests;
 use super::prefixes::require_prefixes;
 use super::problem::Problem;
 use super::sources::random_name;
@@ -189,10 +189,11 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     }
     if let Some(grant) = call.grant().filter(|_| count >= KEYS_PER_REQUEST) {
         let requests = (count / KEYS_PER_REQUEST) as u64;
-        let admit = async move |caller: &mut HttpClient| {
-            admit_requests(&mut caller.server.borrow_mut(), &grant, requests)
+        let charge = async move |caller: &mut HttpClient| {
+            charge_requests(&mut caller.server.borrow_mut(), &grant, requests);
+            Ok(())
         };
-        call.caller.perform(admit).await?;
+        call.caller.perform(charge).await?;
     }
     // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
     if !prefix.is_empty() {

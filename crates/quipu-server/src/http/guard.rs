@@ -19,7 +19,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::caller::CallerHandle;
-use super::permits::{admit_requests, max_key_size};
+use super::permits::{admit_request, max_key_size};
 use super::problem::Problem;
 use super::token::{Grant, is_token};
 use crate::acl::DEFAULT;
@@ -156,7 +156,7 @@ impl Rules {
         let clearance = caller.perform(async move |caller| {
             let server = &mut *caller.server.borrow_mut();
             if !is_prepaid {
-                admit_requests(server, &grant, 1)?;
+                admit_request(server, &grant)?;
             }
             caller.session.reset(server);
             caller.session.out().is_resp3 = true;

@@ -92,14 +92,22 @@ pub(super) fn admit_write(server: &mut Server, grant: &Grant, key: &[u8]) -> Res
     Err(format!("RATELIMIT the key gets more than {rate} writes per second (http-key-rate)"))
 }
 
-/// Counts requests, or further commands of one request, against the client's rate.
-pub(super) fn admit_requests(server: &mut Server, grant: &Grant, count: u64) -> Result<(), Problem> {
+/// Counts a request against the client's rate.
+pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), Problem> {
     let rate = server.tunables.http_client_rate;
-    if server.quotas.spend(Account::Client(grant.client().to_owned()), count, rate, clock::steady()) {
+    if server.quotas.spend(Account::Client(grant.client().to_owned()), 1, rate, clock::steady()) {
         return Ok(());
     }
     let error = format!("RATELIMIT the client sends more than {rate} requests per second (http-client-rate)");
     Err(Problem::of_reply(&error))
+}
+
+/// Counts the further commands or keys of an admitted request. They delay the client's later requests.
+///
+/// Refusing them would starve a busy client: each retry would use up the credit for its own admission.
+pub(super) fn charge_requests(server: &mut Server, grant: &Grant, count: u64) {
+    let rate = server.tunables.http_client_rate;
+    server.quotas.charge(Account::Client(grant.client().to_owned()), count, rate, clock::steady());
 }
 
 /// Returns the size up to which a key may grow, in bytes.

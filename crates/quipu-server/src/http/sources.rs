@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::caller::HttpClient;
 use super::endpoint::{Endpoint, HttpCall, Json};
 use super::json::{Reply, Text, read_replies};
-use super::permits::{Effect, Permits, admit_requests, effect_of};
+use super::permits::{Effect, Permits, charge_requests, effect_of};
 use super::problem::Problem;
 use super::source_part::{Fate, SourcePart};
 use super::token::Grant;
@@ -101,7 +101,7 @@ impl SourceBatch {
             if grant.claims().write.is_empty() {
                 return Err(Problem::of_reply("NOPERM the token may not write any key"));
             }
-            admit_requests(&mut caller.server.borrow_mut(), grant, self.commands.len() as u64 - 1)?;
+            charge_requests(&mut caller.server.borrow_mut(), grant, self.commands.len() as u64 - 1);
         }
         let mut permits = grant.map(Permits::new);
         let mut refusals = Vec::new();

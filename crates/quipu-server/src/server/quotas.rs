@@ -29,14 +29,19 @@ impl Quotas {
     /// Counts operations against a rate per second, where 0 means no limit. Returns false, and counts
     /// nothing, if the rate is used up. This is the generic cell rate algorithm. `now` is in milliseconds.
     pub(crate) fn spend(&mut self, account: Account, operations: u64, rate: u64, now: u64) -> bool {
-        let Some(cost) = (operations * 1_000_000).checked_div(rate) else { return true };
-        let now = now * 1000;
-        let busy_until = self.busy_until.entry(account).or_default();
-        let is_allowed = *busy_until < now + BURST;
+        let busy_until = self.busy_until.get(&account).copied().unwrap_or(0);
+        let is_allowed = rate == 0 || busy_until < now * 1000 + BURST;
         if is_allowed {
-            *busy_until = now.max(*busy_until) + cost;
+            self.charge(account, operations, rate, now);
         }
         is_allowed
+    }
+
+    /// Counts operations even if the rate is used up.
+    pub(crate) fn charge(&mut self, account: Account, operations: u64, rate: u64, now: u64) {
+        let Some(cost) = (operations * 1_000_000).checked_div(rate) else { return };
+        let busy_until = self.busy_until.entry(account).or_default();
+        *busy_until = (now * 1000).max(*busy_until) + cost;
     }
 
     /// Forgets the accounts that have their whole burst again.

@@ -412,6 +412,10 @@ fn rates_sizes_and_streams_are_limited() {
     set("http-key-rate 0 http-client-rate 1");
     assert!(is_limited(&ada, "likes:3"));
     bob.ask("POST /v1/counters/likes:3", &json!({}), 200);
+    // A batch counts as several requests, and still gets its turn.
+    let batch = json!({ "first": 1, "commands": vec![["INCR", "likes:4"]; 5] }).to_string();
+    let line = format!("POST /v1/sources/batch-0123456789?token={}", ada.token);
+    wait_for("the batch", || (site.request(&line, "", &batch).status == 200).then_some(()));
     // A stream of many keys uses up the rate, too.
     let cy = Page::new(&site, "cy");
     cy.events(&["key=likes"; 500].join("&")).next();
