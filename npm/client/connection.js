@@ -12,6 +12,9 @@ const STABLE_AFTER_MS = 1000;
 /** The time after which a channel without requests or watched keys is closed. */
 const IDLE_TIMEOUT_MS = 1000;
 
+/** The longest time for which the client stays at a site that keeps answering with errors. */
+const MAX_STAY_MS = 60_000;
+
 /** The time for which an error is not reported again. */
 const REPORT_INTERVAL_MS = 60_000;
 
@@ -29,6 +32,8 @@ export class Connection {
   /** The number of moves to another site so far, and the time of the last one. */
   #moves = 0;
   #movedAt = 0;
+  /** The time after a move before errors can cause the next one. */
+  #minStay = LASTING_MS;
   /** @type {Session | undefined} */
   #session;
   /** The number of channels in a row that have failed, and the time at which the first was opened. */
@@ -123,9 +128,12 @@ export class Connection {
 
     // All waiting keys get here at about the same time, and must cause only one move.
     const isSiteAtFault = error.status && ![401, 429].includes(error.status);
-    if (isSiteAtFault && this.#sites.length > 1 && Date.now() - this.#movedAt > LASTING_MS) {
-      this.#session?.close({ message: error.message });
-    }
+    const stay = Date.now() - this.#movedAt;
+    if (!isSiteAtFault || this.#sites.length < 2 || stay < this.#minStay) return;
+
+    // A move costs a comparison of all states, so moves become rarer while all sites fail.
+    this.#minStay = stay > 2 * MAX_STAY_MS ? LASTING_MS : Math.min(2 * this.#minStay, MAX_STAY_MS);
+    this.#session?.close({ message: error.message });
   };
 
   /** Makes the next request fetch a new token, and present it. */

@@ -183,6 +183,10 @@ export class Events {
 
   /** @param {Record<string, unknown>} event */
   #dispatch(event) {
+    if (typeof event.outage === "string") {
+      return this.#connection.escalate(new QuipuError(event.outage.split(" ")[0], event.outage, { status: 503 }));
+    }
+
     for (const kind of KINDS) {
       const watcher = typeof event[kind] === "string" && this.#watchers.get(`${kind}=${event[kind]}`);
       if (!watcher) continue;

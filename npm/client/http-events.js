@@ -232,7 +232,7 @@ export class EventStreams {
    */
   #dispatch(stream, event) {
     for (const { channel, keys, cursors } of stream.readers) {
-      if (!KINDS.some((kind) => keys[kind].has(event[kind]))) continue;
+      if (!event.outage && !KINDS.some((kind) => keys[kind].has(event[kind]))) continue;
       if (event.state !== undefined) cursors.set(event.state, event.error ? "" : (event.cursor ?? ""));
       this.#receiver.deliver(channel, { event });
     }

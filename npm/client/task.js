@@ -83,8 +83,7 @@ export class Task {
     const now = Date.now();
     this.#lastingAt ||= now + LASTING_MS;
     if (now < this.#lastingAt) return;
-    // Each move to another site costs a comparison of all states, so the moves become rarer.
-    this.#lastingAt = now + Math.min(this.#failures * 1000, 60_000);
+    this.#lastingAt = now + LASTING_MS;
     this.#onLasting?.(error);
   }
 }

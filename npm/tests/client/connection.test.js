@@ -118,6 +118,20 @@ describe("lasting failures", { concurrency: true }, () => {
     assert.equal(await redis(home, "GET", "likes"), "1");
   });
 
+  test("a site that cannot read a key is reported, and left", async (t) => {
+    const [home, busy] = await cluster(t, "home", "busy");
+    await redis(busy, "CONFIG", "SET", "busy-reply-threshold", "10");
+    const client = device(t, [busy, home]);
+    await client.counter("first");
+    await client.sync();
+
+    redis(busy, "EVAL", "#!lua flags=no-writes\nwhile true do end", "0").catch(() => {});
+    await eventually(async () => (await redis(busy, "GET", "first")).startsWith("BUSY"));
+    await client.counter("second");
+    await client.sync();
+    assert.deepEqual([codes(client), client.site], [["CLUSTERDOWN"], home.url]);
+  });
+
   test("a proxy that holds the events back is reported, and left", async (t) => {
     const link = await network(t, paris, { hasWebSocket: false });
     link.holding = "events";

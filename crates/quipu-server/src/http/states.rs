@@ -12,6 +12,7 @@ use super::json::{Base64, Reply};
 use super::permits::{admit_write, max_key_size};
 use super::problem::Problem;
 use super::token::Right;
+use super::values::KeyUnavailable;
 use crate::net::resp::encode;
 
 const STATE: &str = "/v1/states/{key}";
@@ -172,22 +173,26 @@ pub(super) enum StateNews {
 }
 
 /// Returns what a reader at a cursor must be told about a state, and advances the cursor.
-pub(super) async fn news(caller: &mut HttpClient, key: &[u8], cursor: &mut Vec<u8>) -> Option<StateNews> {
+pub(super) async fn news(
+    caller: &mut HttpClient,
+    key: &[u8],
+    cursor: &mut Vec<u8>,
+) -> Result<Option<StateNews>, KeyUnavailable> {
     let mut parts = match caller.call(&[COMMAND, b"CHANGES", key, cursor]).await {
-        reply if reply.is_unavailable() => return None,
-        Reply::Error(error) => return Some(StateNews::Error(error)),
+        reply if reply.is_unavailable() => return Err(KeyUnavailable),
+        Reply::Error(error) => return Ok(Some(StateNews::Error(error))),
         reply => reply.parts().into_iter(),
     };
     *cursor = parts.next().and_then(Reply::text).unwrap_or_default().0;
     if let Some(delta) = parts.next().and_then(Base64::of) {
-        return (!delta.0.is_empty()).then_some(StateNews::Delta(delta));
+        return Ok((!delta.0.is_empty()).then_some(StateNews::Delta(delta)));
     }
 
     let version = caller.call(&[COMMAND, b"VERSION", key]).await;
     if version.is_unavailable() {
         // Without a cursor, the next read sends the version.
         cursor.clear();
-        return None;
+        return Err(KeyUnavailable);
     }
-    Some(StateNews::Version(Base64::of(version)))
+    Ok(Some(StateNews::Version(Base64::of(version))))
 }

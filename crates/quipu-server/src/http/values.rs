@@ -38,37 +38,48 @@ pub(super) enum Reading {
     Complete(Event),
     /// A source has moved during the read, so the value may or may not include its commands.
     Torn,
-    /// The user may not read the key, or its server is unavailable. An invalidation tells when that is back.
+    /// The user may not read the key.
     Denied,
 }
 
+/// The key's server cannot answer now. An invalidation tells when to read the key again.
+pub(super) struct KeyUnavailable;
+
 /// Reads a key between two reads of the sources. A batch changes its source and its keys atomically, so the
 /// value matches the positions if both reads agree. On a sharded server, they are those in the key's slot.
-pub(super) async fn read_key(caller: &mut HttpClient, key: &[u8], sources: &[String]) -> Reading {
+pub(super) async fn read_key(
+    caller: &mut HttpClient,
+    key: &[u8],
+    sources: &[String],
+) -> Result<Reading, KeyUnavailable> {
     let suffix = suffix_beside(&caller.server.borrow(), key);
     let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
     let positions: Vec<u8> = sources.iter().flat_map(get).collect();
 
     let mut before = read_replies(&caller.run([&positions[..], &encode(&[b"TYPE", key])].concat()).await);
-    let Some(r#type) = before.pop().and_then(Reply::text) else { return Reading::Denied };
+    if before.last().is_some_and(Reply::is_unavailable) {
+        return Err(KeyUnavailable);
+    }
+    let Some(r#type) = before.pop().and_then(Reply::text) else { return Ok(Reading::Denied) };
+
     let command = reader(&r#type.0, key);
     let mut after =
         read_replies(&caller.run([command.as_deref().unwrap_or_default(), &positions].concat()).await);
     let reply = if command.is_some() && !after.is_empty() { after.remove(0) } else { Reply::Null };
 
     if reply.is_unavailable() {
-        return Reading::Denied;
+        return Err(KeyUnavailable);
     }
     let is_torn = before != after && !sources.is_empty() && !matches!(reply, Reply::Error(_));
     if is_torn || before.iter().any(Reply::is_unavailable) {
-        return Reading::Torn;
+        return Ok(Reading::Torn);
     }
 
     let (value, truncated) = value_in(&r#type.0, reply);
     let names = sources.iter().map(|source| Text(source.clone().into_bytes()));
     let sources =
         (!sources.is_empty()).then(|| Object(names.zip(before.into_iter().map(position_in)).collect()));
-    Reading::Complete(Event { key: Text(key.to_vec()), r#type, value, truncated, sources })
+    Ok(Reading::Complete(Event { key: Text(key.to_vec()), r#type, value, truncated, sources }))
 }
 
 /// Returns the command that reads a type. It asks lists and sorted sets for one entry too many.

@@ -25,7 +25,7 @@ use super::problem::Problem;
 use super::states::{self, StateNews};
 use super::token::{Grant, Right};
 use super::unsent::{Subject, Unsent};
-use super::values::{Event, Reading, read_key};
+use super::values::{Event, KeyUnavailable, Reading, read_key};
 use crate::clock;
 use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::{Buffer, Push};
@@ -46,6 +46,9 @@ pub(super) const MAX_KEYS: usize = 1000;
 
 /// The time for which a channel keeps its keys after its token has expired.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The time for which a key may be unreadable before its reader is told, in milliseconds.
+const OUTAGE_MS: u64 = 5000;
 
 /// The data of an event.
 #[derive(Serialize, JsonSchema)]
@@ -72,6 +75,11 @@ pub(super) enum AnyEvent {
     DeniedPresence {
         presence: Text,
         error: String,
+    },
+    /// Some keys have been unreadable for 5 s, so another site may serve the reader better. This is repeated, and
+    /// sent only if the request has `cursors`.
+    Outage {
+        outage: String,
     },
 }
 
@@ -171,6 +179,9 @@ pub(super) struct Watcher {
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The key and the base64 of the reader's latest delta.
     uploaded: Option<(Vec<u8>, String)>,
+    /// The keys whose last read has failed, and the time at which that is reported next.
+    unreadable: BTreeSet<Subject>,
+    outage_at: u64,
     /// True while a channel waits for a new token. Nothing is sent meanwhile.
     is_expired: bool,
     unsent: Unsent,
@@ -198,6 +209,8 @@ impl Watch {
             attendances: BTreeMap::new(),
             cursors: BTreeMap::new(),
             uploaded: None,
+            unreadable: BTreeSet::new(),
+            outage_at: 0,
             is_expired: false,
             unsent: Unsent::default(),
         })
@@ -254,7 +267,8 @@ impl Watcher {
                 continue;
             }
 
-            let wait = time_left.map_or(KEEPALIVE_INTERVAL, |left| left.min(KEEPALIVE_INTERVAL));
+            let until_outage = self.report_outage();
+            let wait = time_left.into_iter().chain(until_outage).fold(KEEPALIVE_INTERVAL, Duration::min);
             tokio::select! {
                 biased;
                 update = self.watch.updates.recv() => {
@@ -290,6 +304,24 @@ impl Watcher {
         let expires = Duration::from_secs(self.watch.grant.as_ref()?.claims().expires);
         let end = if self.is_expired { expires + RENEWAL_TIMEOUT } else { expires };
         Some(end.saturating_sub(Duration::from_millis(clock::wall())))
+    }
+
+    /// Queues the event of an outage if it is due. Returns the time until the next one.
+    fn report_outage(&mut self) -> Option<Duration> {
+        // Earlier clients do not expect this event.
+        let is_expected = !matches!(self.watch.framing, Framing::ServerSent { has_cursors: false });
+        if self.unreadable.is_empty() || !is_expected {
+            return None;
+        }
+
+        let now = clock::steady();
+        if now >= self.outage_at {
+            let outage =
+                "CLUSTERDOWN some keys cannot be read, because their server is down or busy".to_owned();
+            self.unsent.add_data(json!(AnyEvent::Outage { outage }).to_string());
+            self.outage_at = now + OUTAGE_MS;
+        }
+        Some(Duration::from_millis(self.outage_at - now))
     }
 
     /// Asks a channel for a new token. Breaks if the reader cannot send one, or has not in time.
@@ -363,6 +395,7 @@ impl Watcher {
     fn remove(&mut self, caller: &mut HttpClient, subject: &Subject) {
         self.subjects.remove(subject);
         self.denied.remove(subject);
+        self.unreadable.remove(subject);
         match subject {
             Subject::Value(_) => {}
             Subject::State(key) => _ = self.cursors.remove(key),
@@ -434,9 +467,12 @@ impl Watcher {
 
         for _ in 0..READS_PER_CHUNK {
             let Some(subject) = self.unsent.next(caller).await else { break };
-            if let Some(event) = self.read(caller, subject).await {
+            let outcome = self.read(caller, subject.clone()).await;
+            self.note_readable(subject, outcome.is_ok());
+            if let Ok(Some(event)) = outcome {
                 self.watch.framing.append(&mut chunk, &json!(event).to_string());
             }
+
             if chunk.len() >= CHUNK {
                 break;
             }
@@ -444,16 +480,34 @@ impl Watcher {
         chunk
     }
 
+    fn note_readable(&mut self, subject: Subject, is_readable: bool) {
+        if is_readable {
+            self.unreadable.remove(&subject);
+        } else if self.subjects.contains(&subject) {
+            if self.unreadable.is_empty() {
+                self.outage_at = clock::steady() + OUTAGE_MS;
+            }
+            self.unreadable.insert(subject);
+        }
+    }
+
     /// Reads a changed key. Returns `None` if there is nothing to tell about it.
-    async fn read(&mut self, caller: &mut HttpClient, subject: Subject) -> Option<AnyEvent> {
+    async fn read(
+        &mut self,
+        caller: &mut HttpClient,
+        subject: Subject,
+    ) -> Result<Option<AnyEvent>, KeyUnavailable> {
         // The reader may have left the key, or lost the right to it, while it waited.
         if !self.wants(&subject) {
-            return None;
+            return Ok(None);
         }
 
-        match subject {
-            Subject::State(key) => self.read_state(caller, key).await,
-            Subject::Value(key) => match read_key(caller, &key, &self.sources).await {
+        Ok(match subject {
+            Subject::State(key) => {
+                let news = states::news(caller, &key, self.cursors.entry(key.clone()).or_default()).await?;
+                news.and_then(|news| self.state_event(key, news))
+            }
+            Subject::Value(key) => match read_key(caller, &key, &self.sources).await? {
                 Reading::Complete(event) => Some(AnyEvent::Value(event)),
                 Reading::Torn => {
                     self.unsent.add(Subject::Value(key));
@@ -462,12 +516,11 @@ impl Watcher {
                 Reading::Denied => None,
             },
             Subject::Presence(_) => None,
-        }
+        })
     }
 
-    async fn read_state(&mut self, caller: &mut HttpClient, key: Vec<u8>) -> Option<AnyEvent> {
-        let cursor = self.cursors.entry(key.clone()).or_default();
-        let news = states::news(caller, &key, cursor).await?;
+    /// Returns the event for the news of a state, unless they are the reader's own delta.
+    fn state_event(&self, key: Vec<u8>, news: StateNews) -> Option<AnyEvent> {
         if let (StateNews::Delta(delta), Some((own_key, own))) = (&news, &self.uploaded)
             && *own_key == key
             && *own == STANDARD.encode(&delta.0)
@@ -476,7 +529,7 @@ impl Watcher {
         }
 
         let has_cursor = matches!(self.watch.framing, Framing::ServerSent { has_cursors: true });
-        let cursor = has_cursor.then(|| Text(cursor.clone()));
+        let cursor = self.cursors.get(&key).filter(|_| has_cursor).cloned().map(Text);
         Some(AnyEvent::State { state: Text(key), news, cursor })
     }
 
