@@ -1,4 +1,4 @@
-# Three sites from one template, on the ports 7001 to 7003. docs/server/operations.md explains it.
+# Three sites from one template, on the ports 7001 to 7003. docs/server/deploy.md explains it.
 #   docker build --file deploy/Dockerfile --tag quipu .
 #   QUIPU_REQUIREPASS=PASSWORD QUIPU_SECRET=SECRET docker compose --file deploy/compose.yaml up --wait
 name: quipu

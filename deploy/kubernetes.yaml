@@ -1,4 +1,4 @@
-# Three sites from one template. docs/server/operations.md explains it.
+# Three sites from one template. docs/server/deploy.md explains it.
 #   kubectl create secret generic quipu --from-literal=password=PASSWORD --from-literal=secret=SECRET
 #   kubectl apply --filename deploy/kubernetes.yaml
 apiVersion: v1
