@@ -1,5 +1,5 @@
 //! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the tables of
-//! `docs/server/compatibility.md`.
+//! `docs/server/packages.md`.
 //!
 //! Each package has a [script](scripts) that uses it at two addresses at the same time. The script runs with one site, with two
 //! sites on loopback, and with two distant sites. A race can pass by luck, so a script that depends on the home also has a
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn the_manual_has_each_package_with_its_use_and_its_setting() {
         let scripts = scripts::packages(&crate::root()).unwrap();
-        let page = fs::read_to_string(crate::root().join("docs/server/compatibility.md")).unwrap();
+        let page = fs::read_to_string(crate::root().join("docs/server/packages.md")).unwrap();
         for Script { package, purpose, need, .. } in &scripts {
             let row = format!("| {package} | {purpose} | works | works | works | {} |", need.setting());
             assert!(page.contains(&row), "{row}");

@@ -14,7 +14,7 @@ use crate::steps::build_release;
 
 pub(crate) const HELP: &str = "\
 Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the table of
-docs/server/failover.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
+docs/server/failover-measurements.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
 
 Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]
 
