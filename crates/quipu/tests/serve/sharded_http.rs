@@ -112,9 +112,9 @@ fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
 struct Frozen(String);
 
 impl Frozen {
-    fn new(process: impl ToString) -> Self {
-        signal("-STOP", &process.to_string());
-        Self(process.to_string())
+    fn new(process: String) -> Self {
+        signal("-STOP", &process);
+        Self(process)
     }
 }
 
@@ -190,6 +190,42 @@ fn a_user_needs_the_right_at_both_servers() {
 }
 
 #[test]
+fn a_token_works_where_the_default_user_cannot_log_in() {
+    let machine = start(2, "");
+    machine.client(1).expect(&[("ACL SETUSER default off", "+OK")]);
+    assert_eq!(Page::at(&machine, 0).count("foo"), 0);
+}
+
+#[test]
+fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
+    let machine = start(2, "--requirepass sesame");
+    let status = |process: u16, prefix: &str| {
+        let line = format!("HEAD /v1/events?prefix={prefix}");
+        request(machine.port + HTTP + process, &line, "Authorization: Bearer sesame\r\n", "").status
+    };
+    assert_eq!([0, 1].map(|process| status(process, "cart:")), [400, 400]);
+    assert_eq!([0, 1].map(|process| status(process, "%7Bfoo%7D:")), [400, 200]);
+}
+
+#[test]
+fn a_read_that_a_script_has_held_up_is_repeated() {
+    for (processes, holder) in [(1, 0), (2, 1)] {
+        let machine = start(processes, "");
+        let page = Page::at(&machine, 0);
+        let mut client = machine.client(holder);
+        client.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK")]);
+        client.send(b"EVAL 'while true do end' 0\r\n");
+        let is_busy = || page.request("GET /v1/counters/foo", &json!({})).body["code"] == "BUSY";
+        wait_for("the script", || is_busy().then_some(()));
+
+        let mut events = page.events("state=foo");
+        assert!(is_busy());
+        machine.client(holder).expect(&[("SCRIPT KILL", "+OK")]);
+        assert_eq!(events.next(), json!({ "state": "foo", "version": null }));
+    }
+}
+
+#[test]
 fn a_holder_serves_only_servers_with_its_password_or_secret() {
     for (options, status) in [("--requirepass sesame", 503), ("--requirepass sesame --secret shared", 200)] {
         let machine = start(2, options);
@@ -242,10 +278,14 @@ fn all_streams_share_one_connection() {
     let page = Page::at(&machine, 0);
     machine.client(0).expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
     let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
-    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "type": "none" })));
+    for events in &mut streams {
+        until(events, &json!({ "type": "none" }));
+    }
 
     machine.client(1).expect(&[("INCR foo", ":1")]);
-    streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": "1" })));
+    for events in &mut streams {
+        until(events, &json!({ "value": "1" }));
+    }
     let connections: u32 = info(&machine, 1, "total_connections_received").parse().unwrap();
     assert!(connections < 10, "{connections}");
 }
@@ -286,7 +326,6 @@ fn a_transaction_stores_its_own_errors() {
 
 /// Sends random batches to random pages. A lost response makes the next batch begin at the same command.
 fn send_with_losses(seed: u64, pages: &[Page]) {
-    println!("seed {seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
     let keys = ["foo", "bar", "c", "{foo}2", "{bar}2"];
     let mut command = |_| match (rng.u8(..8), keys[rng.usize(..keys.len())]) {
@@ -301,8 +340,13 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
         let end = (confirmed + rng.usize(1..15)).min(commands.len());
         let results = pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
         for (index, result) in (confirmed..).zip(results) {
-            assert_eq!(result["error"].is_null(), commands[index][0] == "INCR", "{index}: {result}");
-            assert_eq!(errors.entry(index).or_insert_with(|| result["error"].clone()), &result["error"]);
+            assert_eq!(
+                result["error"].is_null(),
+                commands[index][0] == "INCR",
+                "seed {seed}, {index}: {result}"
+            );
+            let first = errors.entry(index).or_insert_with(|| result["error"].clone());
+            assert_eq!(*first, result["error"], "seed {seed}, {index}");
         }
         confirmed = if rng.bool() { end } else { confirmed };
     }
@@ -310,7 +354,7 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
     for (page, key) in pages.iter().flat_map(|page| keys.map(|key| (page, key))) {
         let count = commands.iter().filter(|command| **command == json!(["INCR", key])).count();
         let key = key.replace('{', "%7B").replace('}', "%7D");
-        wait_for(&format!("{count} at {key}"), || (page.count(&key) == count).then_some(()));
+        wait_for(&format!("{count} at {key}, seed {seed}"), || (page.count(&key) == count).then_some(()));
     }
 }
 
@@ -333,7 +377,7 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     cart.next();
 
     let holder = info(&machine, 1, "process_id");
-    let supervisor = Frozen::new(machine.supervisor());
+    let supervisor = Frozen::new(machine.supervisor().to_string());
     signal("-KILL", &holder);
     let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
     let batch = json!({ "first": 1, "commands": commands });
@@ -374,7 +418,7 @@ fn two_sharded_sites_count_once_and_see_each_other() {
     let site = |name| start(2, &format!("--site {name} {}", nats.option()));
     let paris = site("paris");
     let ada = Page::at(&paris, 0);
-    ["foo", "bar"].iter().for_each(|key| _ = ada.count(key));
+    assert_eq!(["foo", "bar"].map(|key| ada.count(key)), [0, 0]);
     let tokyo = site("tokyo");
     let bob = Page::at(&tokyo, 1);
 
@@ -425,6 +469,25 @@ fn pages_follow_a_range_that_moves() {
         // The streams must also hear of a change that follows their last reads.
         sent += 1;
         page.send(sent, &[json!(["INCR", "foo"])]);
-        streams.iter_mut().for_each(|events| _ = until(events, &json!({ "value": sent.to_string() })));
+        for events in &mut streams {
+            until(events, &json!({ "value": sent.to_string() }));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_new_range_reports_changes_to_earlier_streams() {
+    let nats = Nats::start();
+    let server = |name, held| start(1, &format!("--ranges 3 --hold {held} --site {name} {}", nats.option()));
+    let (ann, bob) = (server("ann", "0"), server("bob", "1,2"));
+    let page = Page::at(&ann, 0);
+    let mut events = page.events("key=foo");
+    events.next();
+    wait_for("the move", || move_range(2, bob.port, ann.port).ok());
+
+    for count in 1..=5 {
+        page.ask("POST /v1/counters/foo", &json!({}));
+        until(&mut events, &json!({ "value": count.to_string() }));
     }
 }
