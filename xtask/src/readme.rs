@@ -13,7 +13,7 @@ const BEGINS: &str = "```rust\nuse quipu_crdt::";
 
 /// The pages with a program, and a text that its output must contain.
 const PROGRAMS: [(&str, &str); 2] =
-    [("README.md", "alice sees 3, bob sees 3"), ("docs/library/data-types.md", "ask alice@1 (10)")];
+    [("README.md", "alice sees 3, bob sees 3"), ("docs/library/rust.md", "ask alice@1 (10)")];
 
 /// The manifest of a new user's crate. It is its own workspace, so that it does not become a member of this one.
 const MANIFEST: &str = "\
