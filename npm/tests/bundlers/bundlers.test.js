@@ -1,5 +1,5 @@
 // The package in fresh projects: installed from the packed file, built by each bundler without settings, and run in Chromium or Node.
-// README.md has the table of results; `QUIPU_TABLE=write npm run test:bundlers` writes it.
+// tests/README.md has the table of results; `QUIPU_TABLE=write npm run test:bundlers` writes it.
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -207,10 +207,10 @@ const esbuild = tool("esbuild");
   });
 }
 
-test("README.md has this table", () => {
+test("tests/README.md has this table", () => {
   const lines = [...table].map(([row, cells]) => `| ${[row, ...columns.map((column) => cells.get(column) ?? "–")].join(" | ")} |`);
   const made = ["| tested with | `quipu-crdt` | `quipu-crdt/init` | in a worker |", "|---|---|---|---|", ...lines].join("\n");
-  const file = new URL("../../README.md", import.meta.url);
+  const file = new URL("../README.md", import.meta.url);
   const readme = readFileSync(file, "utf8");
   const found = /^\| tested with .*\n(\|.*\n)*/m;
   if (process.env.QUIPU_TABLE === "write") writeFileSync(file, readme.replace(found, () => `${made}\n`));
